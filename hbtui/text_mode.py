@@ -15,7 +15,7 @@ from functools import partial
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.client.public import ApiClient, ControlError, evaluate_health, fetch_cluster_view, query_node
+from hbcore.api.client.public import ApiClient, ControlError, Incident, evaluate_health, fetch_cluster_view, fetch_incidents, query_node
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -25,15 +25,15 @@ EXIT_CODES = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 MAX_EVENTS = 8
 
 
-def format_report(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
+def format_report(status: ClusterStatus, incidents: Sequence[Incident], events: Sequence[ClusterEvent]) -> str:
     """Format the status and events as `hbctl` does, in a helper process because the TUI may not import the CLI."""
-    request = msgspec.json.encode((status, events))
+    request = msgspec.json.encode((status, incidents, events))
     argv = python_argv("hbcore.cli.format_status")
     return subprocess.run(argv, input=request, stdout=subprocess.PIPE, check=True).stdout.decode()
 
 
-async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[ClusterEvent]]:
-    """Return the status and recent events from the first target that responds.
+async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Incident], list[ClusterEvent]]:
+    """Return the status, incidents and recent events from the first target that responds.
 
     Each failure is printed to stderr.
 
@@ -41,8 +41,9 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
         ControlError: No target responded. This is the first target's error.
     """
 
-    async def fetch(target: str, client: ApiClient) -> tuple[ClusterStatus, list[ClusterEvent]]:
-        return await fetch_cluster_view(client, target, TOOL_NAME), await client.get_events(limit=MAX_EVENTS)
+    async def fetch(target: str, client: ApiClient) -> tuple[ClusterStatus, list[Incident], list[ClusterEvent]]:
+        status = await fetch_cluster_view(client, target, TOOL_NAME)
+        return status, await fetch_incidents(client, status), await client.get_events(limit=MAX_EVENTS)
 
     first_error: ControlError | None = None
     for target in targets:
@@ -58,13 +59,13 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
 def run(targets: Sequence[str], as_json: bool) -> int:
     """Print the status and return the exit status: 0 ok, 1 warning, 2 critical or no daemon, 3 unknown."""
     try:
-        status, events = asyncio.run(_fetch_status(targets))
+        status, incidents, events = asyncio.run(_fetch_status(targets))
     except ControlError:
         return EXIT_CODES["critical"]
-    text = (
-        msgspec.json.format(msgspec.json.encode(status), indent=2).decode()
-        if as_json
-        else format_report(status, events)
-    )
+    if as_json:
+        document = msgspec.json.encode({**msgspec.to_builtins(status), "incidents": incidents})
+        text = msgspec.json.format(document, indent=2).decode()
+    else:
+        text = format_report(status, incidents, events)
     sys.stdout.write(text + "\n")
     return EXIT_CODES[evaluate_health(status).state]

@@ -238,6 +238,7 @@ class View(Vertical):
         REQUIRES: The backend capability without which the tab is hidden.
         ACTIONS: The actions that are offered only while this view is shown.
         FILTERABLE: Whether the view applies `ViewContext.row_filter`, so that the filter key is offered.
+        EXPLAINS_INCIDENTS: Whether the view shows the impact and next action itself, so that the headline need not.
         POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
     """
 
@@ -245,6 +246,7 @@ class View(Vertical):
     REQUIRES: ClassVar[str] = ""
     ACTIONS: ClassVar[tuple[UiAction, ...]] = ()
     FILTERABLE: ClassVar[bool] = False
+    EXPLAINS_INCIDENTS: ClassVar[bool] = False
     POLL_INTERVAL_S: ClassVar[float] = 0.0
 
     app = getters.app(BaseApp)

@@ -14,17 +14,19 @@ from textual.app import ComposeResult
 from textual.containers import Container
 from textual.screen import Screen
 
+from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.data.node_views import AlarmEntry
+from hbtui.data.node_views import IncidentEntry
 from hbtui.keymap import format_keys
 from hbtui.state.history_cursor import render_timeline
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import discard_typeahead
-from hbtui.views import header
+from hbtui.views import header, headline
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
+from screens.actions import incident as incident_actions
 from screens.base import BaseApp, UiAction, View
 from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
@@ -90,7 +92,7 @@ class Dashboard(Screen[None]):
         self.page: View | None = None
         self.filter_bar = FilterBar()
         self._tab_filters: dict[View, str] = {}  # the row filters of the tabs that are not shown
-        self._known_alarms: set[tuple[str, str]] | None = None  # None until there is a status
+        self._known_incidents: set[tuple[str, str]] | None = None  # None until there is a status
         self._header_state: object = None
         self._painted_stale = False
 
@@ -101,8 +103,10 @@ class Dashboard(Screen[None]):
     def compose(self) -> ComposeResult:
         self.top_bar, self.tab_bar, self.notice_bar = Bar(id="top"), ActionBar(id="tabs"), Bar(id="notice")
         self.alarm_bar, self.maintenance_bar = ActionBar(id="alarms"), ActionBar(id="maintenance")
+        self.explanation_bar = Bar(id="explanation")
         self.body, self.demo_bar, self.footer = Container(self.tab, id="body"), DemoBar(), Footer()
-        yield from (self.top_bar, self.tab_bar, self.alarm_bar, self.maintenance_bar, self.notice_bar)
+        yield from (self.top_bar, self.tab_bar, self.alarm_bar, self.explanation_bar)
+        yield from (self.maintenance_bar, self.notice_bar)
         yield self.body
         yield self.filter_bar
         yield self.demo_bar
@@ -194,10 +198,13 @@ class Dashboard(Screen[None]):
 
     def paint_header(self) -> None:
         model, (width, height) = self.model, self.size
-        now, source, entries = model.clock(), model.source, model.list_alarms()
+        now = model.clock()
+        source = model.source
+        incidents = model.incidents
+        entries = headline.select_incidents(incidents.entries)
         self._header_state = self._get_header_state()
-        self._announce_new_alarms(entries)
-        alarms = [entry.alarm for entry in entries]
+        self._announce_new_incidents(entries)
+        alarms = incidents.conflicts
         tiny = 0 < width < TINY_WIDTH or 0 < height < TINY_HEIGHT
         self.set_class(tiny, "-tiny")
         if tiny:
@@ -206,8 +213,7 @@ class Dashboard(Screen[None]):
         if model.history_point is None:
             self.top_bar.show([header.render_top_line(source, now, time.time(), model.glyphs, width, alarms)])
         else:
-            live_entries = model.node_views.list_alarms(model.store, model.live_source)
-            health, __ = header.describe_health(model.live_source, now, [entry.alarm for entry in live_entries])
+            health, __ = header.describe_health(model.live_source, now, model.live_incidents.conflicts)
             self.top_bar.show([header.render_history_line(model.history_point.status, health, time.time(), width)])
         self._paint_tabs()
         self._paint_notices(entries)
@@ -225,24 +231,39 @@ class Dashboard(Screen[None]):
         texts = header.render_tabs(labels, tabs.index(self.tab), self.size.width, covered=self.page is not None)
         self.tab_bar.show_parts(*zip(texts, (action for action, __ in actions), strict=True))
 
-    def _paint_notices(self, entries: Sequence[AlarmEntry]) -> None:
-        """Paint the lines below the tabs. One is always there, so that rows do not move when an alarm appears."""
+    def _paint_notices(self, entries: Sequence[IncidentEntry]) -> None:
+        """Paint the lines below the tabs. One is always there, so that rows do not move during a start or a move."""
         model, source, width = self.model, self.model.source, self.size.width
         alarms_action, alarms_key = self._find_action("ui.alarm")
         overrides_action, overrides_key = self._find_action("ui.overrides")
         alarm: Cell = ()
+        explanation: list[Cell] = []
         maintenance: Cell = ()
         if (status := source.status) is None:
             lines = wrap_runs(self._describe_connection(), width - 1)
         else:
-            alarm = header.render_alarm_line(source, entries, alarms_key, model.glyphs, model.clock(), width)
+            if model.stale:
+                alarm = headline.render_stale(source.reason, status, model.glyphs, width)
+            elif entries:
+                now = status.at + max(0.0, source.age(model.clock()))
+                alarm = headline.render_title(entries, alarms_key, model.glyphs, now, width)
+                explanation = self._explain(entries[0], status, now)
             maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
             lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
         self.alarm_bar.show_parts(
             (alarm or (() if maintenance or lines else ((" ", "text"),)), alarms_action if alarm else None)
         )
+        self.explanation_bar.show(explanation)
         self.maintenance_bar.show_parts((maintenance, overrides_action))
         self.notice_bar.show(lines)
+
+    def _explain(self, entry: IncidentEntry, status: ClusterStatus, now: float) -> list[Cell]:
+        """Return the lines below the title of an incident. `now` is in Unix seconds."""
+        has_room = self.size.height >= headline.EXPLANATION_MIN_HEIGHT and not self.view.EXPLAINS_INCIDENTS
+        if not has_room or not headline.needs_explanation(entry, now):
+            return []
+        hints = incident_actions.list_hints(self.app, entry.incident)
+        return headline.render_explanation(entry.incident, hints, status, self.model.glyphs, self.size.width)
 
     def _describe_connection(self) -> Cell:
         """Return why there is no status yet."""
@@ -255,22 +276,20 @@ class Dashboard(Screen[None]):
             return (" ", "text"), starting if demo.exit_reason is None else (demo.exit_reason, "bad")
         return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
 
-    def _announce_new_alarms(self, entries: Sequence[AlarmEntry]) -> None:
-        """Ring the bell for an alarm that appears while the user is watching, and remove toasts that may hide it.
+    def _announce_new_incidents(self, entries: Sequence[IncidentEntry]) -> None:
+        """Ring the bell for an incident that appears or becomes critical, and remove toasts that may hide it.
 
         The app rings for split brain.
         """
         if self.model.history_point is not None:
             return
-        current = {
-            (entry.alarm.code, entry.alarm.subject)
-            for entry in entries
-            if not entry.from_comparison and entry.alarm.code not in header.MAINTENANCE_CODES
-        }
-        if self._known_alarms is not None and current - self._known_alarms:
+        alarming = [entry.incident for entry in entries if entry.incident.alarms and not entry.is_conflict]
+        current = {(incident.key, "") for incident in alarming}
+        current |= {(incident.key, incident.state) for incident in alarming if incident.state == "critical"}
+        if self._known_incidents is not None and current - self._known_incidents:
             self.app.bell()
             self._remove_toasts()
-        self._known_alarms = current if self.model.status is not None else None
+        self._known_incidents = current if self.model.status is not None else None
 
     def _remove_toasts(self) -> None:
         """Remove the toasts once the newest could be read. It may report the very command that caused the alarm."""

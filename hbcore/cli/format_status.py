@@ -1,7 +1,7 @@
 """`python -m hbcore.cli.format_status`: print a status and its latest events in the layout of `hbctl`.
 
 `hbtui --once` runs this helper process, because the TUI may not import the CLI. Standard input is the JSON array
-`[status, events]`; standard output is UTF-8 text.
+`[status, incidents, events]`; standard output is UTF-8 text.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import sys
 
 import msgspec
 
+from hbcore.api.analysis.incidents import Incident
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.cli import render, status_text
 from hbcore.messages import i18n
@@ -19,8 +20,9 @@ from hbcore.messages import i18n
 def main() -> None:
     """Format standard input in the language of the environment."""
     i18n.set_language(os.environ)
-    status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[ClusterStatus, list[ClusterEvent]])
-    lines = status_text.format_status(status, render.Colorizer(sys.stdout), None)
+    request_type = tuple[ClusterStatus, list[Incident], list[ClusterEvent]]
+    status, incidents, events = msgspec.json.decode(sys.stdin.buffer.read(), type=request_type)
+    lines = status_text.format_status(status, render.Colorizer(sys.stdout), None, incidents=incidents)
     if events:
         node_width = max(len(event.node) for event in events)
         lines += ["", *(render.format_event(event, node_width) for event in events)]

@@ -1,6 +1,6 @@
 """Format a cluster's status as text: the summary of `hbctl status`, its tables, and the detail of --wide.
 
-The summary omits only what is normal. Every alarm, problem, failure and override appears in it, as a line below the
+The summary omits only what is normal. Every incident, failure and override appears in it, as a line below the
 verdict or below the row that it concerns. Ages are computed from the reporting node's clock, so they are correct even
 if the local clock is wrong.
 """
@@ -11,6 +11,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
+from hbcore.api.analysis.incidents import Incident, list_incidents
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.analysis.risks import (
     UNFENCED_NODE,
@@ -19,7 +20,7 @@ from hbcore.api.analysis.risks import (
     describe_risk,
     list_risks,
 )
-from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
+from hbcore.api.analysis.split_brain_advice import find_acknowledgment, find_joint_acknowledgment, format_acknowledgment
 from hbcore.api.analysis.summary import (
     count_links,
     format_applying,
@@ -41,6 +42,7 @@ from hbcore.api.schema import (
     LocationOverride,
     Message,
     NodeStatus,
+    PartitionStatus,
     ReplicaStatus,
     ResourceStatus,
 )
@@ -63,16 +65,27 @@ from hbcore.messages.time_format import format_duration, format_iso_datetime, fo
 # -- Summary -----------------------------------------------------------------------------------------------------------
 
 
-def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | None, *, wide: bool = False) -> list[str]:
+def format_status(
+    status: ClusterStatus,
+    colorize: Colorizer,
+    age_s: float | None,
+    *,
+    incidents: Sequence[Incident] | None = None,
+    wide: bool = False,
+) -> list[str]:
     """Return the lines of `hbctl status`.
 
     Args:
         status: The status to show.
         colorize: Colors the state names.
         age_s: The age of the status, or None if it comes from a host with another clock.
+        incidents: Its incidents; by default, those that the status shows without any events.
         wide: Show every resource, link, check, protection gap and default instead of the summary tables.
     """
     lines = _format_verdict(status, colorize, age_s)
+    for incident in list_incidents(status) if incidents is None else incidents:
+        lines += ["", *_format_incident(status, incident, colorize)]
+    lines += _format_partitions(status, colorize)
     if wide:
         return [*lines, "", *_format_details(status, colorize, age_s)]
     groups, nodes = format_groups(status, status.groups, colorize), format_nodes(status, status.nodes, colorize)
@@ -81,8 +94,9 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
 
 
 def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
-    """Return the line with the cluster's health, followed by its alarms and other problems."""
-    health = evaluate_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
+    """Return the line with the cluster's health, followed by what is in progress."""
+    is_stale = age_s is not None and age_s > MAX_STATUS_AGE_S
+    health = evaluate_health(status, stale=is_stale)
     verdict = format_message(
         "show-verdict",
         cluster=status.cluster,
@@ -92,13 +106,45 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
         quorum=format_quorum(status),
         fencing=_format_fencing(status),
     )
-    alarms = {alarm.text for alarm in status.all_alarms}
-    notes = [problem.text for problem in health.problems if problem.text not in alarms]
+    notes = [format_message("health-stale")] if is_stale else []
     if applying := format_applying(status):
         notes.append(applying)
     if status.pending:
         notes.append(format_message("show-pending", count=status.pending))
-    return [verdict, *_format_alarms(status, status.all_alarms, colorize), *(f"  {note}" for note in notes)]
+    return [verdict, *(f"  {note}" for note in notes)]
+
+
+def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colorizer) -> Iterator[str]:
+    """Yield an incident's title, followed by its impact, its next action with the command, and its details."""
+    state = colorize(incident.state, format_message(f"incident-state-{incident.state}"))
+    age = "" if incident.since is None else f" ({format_duration(max(0.0, status.at - incident.since))})"
+    yield f"{state}: {incident.title.text}{age}"
+    if (ack := find_joint_acknowledgment(incident.alarms, [status])) is not None:
+        yield f"  {format_acknowledgment(ack)}"
+    yield f"  {format_message('incident-label-impact')} {incident.impact.text}"
+    yield f"  {format_message('incident-label-next')} {incident.action.text.text}"
+    if incident.action.command:
+        yield f"  $ {incident.action.command}"
+    yield from (f"  - {detail.text}" for detail in incident.details)
+
+
+def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
+    """Return a table of both sides of a partition, or nothing if no other side has answered."""
+    if not status.other_partitions:
+        return []
+    nodes = [node.name for node in status.nodes if node.contact in ("self", "two-way")]
+    groups = [group.name for group in status.groups if any(map(group.is_active_on, nodes))]
+    names = status.display_names
+    rows = [
+        (
+            ",".join(side.nodes),
+            f"{side.quorum.votes}/{side.quorum.expected}",
+            _("yes") if side.quorum.quorate else _("no"),
+            ",".join(names.get(group, group) for group in side.groups) or "-",
+        )
+        for side in (PartitionStatus(nodes=nodes, quorum=status.quorum, groups=groups), *status.other_partitions)
+    ]
+    return ["", *format_titled_table((_("PARTITION"), _("VOTES"), _("QUORUM"), _("GROUPS")), rows, colorize)]
 
 
 def _format_fencing(status: ClusterStatus) -> str:

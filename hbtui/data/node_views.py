@@ -1,4 +1,4 @@
-"""Compare the statuses of all nodes to find contradictions, and list the resulting alarms.
+"""Compare the statuses of all nodes to find contradictions, and list the resulting incidents.
 
 A node's view is the cluster status as that node reports it. A contradiction is a disagreement between views, such as
 two nodes that both run the same group.
@@ -9,36 +9,57 @@ does not clear it.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Sequence
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore.api.client.public import (
     Contradiction,
+    Incident,
     NodeView,
     RecoveryOption,
     build_node_view,
     build_split_brain_alarms,
     find_acknowledgment,
     find_contradictions,
+    find_joint_acknowledgment,
+    list_incidents,
     list_recovery_options,
 )
-from hbcore.api.schema import Acknowledgment, Alarm, ClusterStatus, GroupStatus
-from hbtui.data.store import StatusSource, StatusStore, sort_alarms
+from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, GroupStatus
+from hbtui.data.store import StatusSource, StatusStore
 
 
-class AlarmEntry(NamedTuple):
-    """An alarm with its acknowledgment.
+class IncidentEntry(Struct, frozen=True):
+    """An incident as the TUI lists it.
 
     Attributes:
-        from_comparison: No single node can detect the alarm.
-        nodes: The nodes that report it; empty if it is `from_comparison`.
+        acknowledgment: The latest one, if all of its alarms are acknowledged.
+        unacknowledged: The alarms that are not.
+        is_conflict: It has an alarm that was found by comparing the nodes' statuses.
     """
 
-    alarm: Alarm
-    acknowledgment: Acknowledgment | None
-    from_comparison: bool
-    nodes: tuple[str, ...] = ()
+    incident: Incident
+    acknowledgment: Acknowledgment | None = None
+    unacknowledged: Sequence[Alarm] = ()
+    is_conflict: bool = False
+
+    @property
+    def row_key(self) -> str:
+        return f"incident:{self.incident.key}"
+
+
+class IncidentList(Struct, frozen=True):
+    """The incidents of one status.
+
+    Attributes:
+        entries: The incidents, worst first, but with the conflicts before all others.
+        conflicts: The alarms that no single node can detect, most severe first.
+    """
+
+    entries: Sequence[IncidentEntry] = ()
+    conflicts: Sequence[Alarm] = ()
 
 
 class DualRun(Struct, frozen=True):
@@ -103,34 +124,24 @@ class NodeViewSet(Struct):
         """Return the ways to resolve the most serious confirmed contradiction, least invasive first."""
         return list_recovery_options(list(self.by_node(store).values()), self.contradictions)
 
-    def list_alarms(self, store: StatusStore, source: StatusSource) -> list[AlarmEntry]:
-        """Return the alarms found by comparing the nodes' statuses, then those of the view in `source`.
-
-        Each part is sorted, most severe first.
-        """
-        if source.status is None:
-            return []
+    def list_incidents(self, store: StatusStore, source: StatusSource, events: Sequence[ClusterEvent]) -> IncidentList:
+        """Return the incidents of the view in `source` and, unless that is history, of the contradictions."""
+        status = source.status
+        if status is None:
+            return IncidentList()
         views = list(self.by_node(store).values()) if source.phase != "history" else []
-        statuses = [source.status, *(view.status for view in views)]
-        comparison_alarms = (
-            build_split_brain_alarms(views, self.contradictions, build_node_view(source.status, source.received_at))
-            if views and self.contradictions
-            else []
-        )
-        reporters = _find_reporters(source.status)
-        return [
-            *(AlarmEntry(alarm, find_acknowledgment(alarm, statuses), True) for alarm in comparison_alarms),
-            *(
-                AlarmEntry(alarm, find_acknowledgment(alarm, statuses), False, tuple(reporters[alarm.identity]))
-                for alarm in sort_alarms(source.status.all_alarms)
-            ),
+        statuses = [status, *(view.status for view in views)]
+        conflicts = []
+        if views and self.contradictions:
+            reference = build_node_view(status, source.received_at)
+            conflicts = build_split_brain_alarms(views, self.contradictions, reference)
+        entries = [
+            IncidentEntry(
+                incident,
+                find_joint_acknowledgment(incident.alarms, statuses),
+                [alarm for alarm in incident.alarms if find_acknowledgment(alarm, statuses) is None],
+                any(alarm in conflicts for alarm in incident.alarms),
+            )
+            for incident in list_incidents(replace(status, alarms=[*conflicts, *status.alarms]), events)
         ]
-
-
-def _find_reporters(status: ClusterStatus) -> dict[tuple[str, str, str], list[str]]:
-    """Return the nodes that report each alarm, by `Alarm.identity`."""
-    reporters: dict[tuple[str, str, str], list[str]] = {alarm.identity: [] for alarm in status.all_alarms}
-    for node in status.nodes:
-        for alarm in status.alarms if node.name == status.node else node.alarms:
-            reporters[alarm.identity].append(node.name)
-    return reporters
+        return IncidentList(sorted(entries, key=lambda entry: not entry.is_conflict), conflicts)

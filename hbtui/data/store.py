@@ -126,11 +126,6 @@ class StatusSource(Struct):
         return self.node or self.target
 
 
-def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
-    """Return the critical alarms followed by the others, each newest first."""
-    return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
-
-
 def _may_replace(current: StatusSource, other: StatusSource) -> bool:
     """True unless `other` is still joining, or claims a contact with the displayed node which that node denies."""
     assert other.status is not None

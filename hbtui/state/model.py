@@ -39,7 +39,7 @@ from hbcore.api.schema import (
 from hbcore.messages import format_message
 from hbtui.data import filter
 from hbtui.data.merged_events import merge_events
-from hbtui.data.node_views import AlarmEntry, NodeViewSet
+from hbtui.data.node_views import IncidentList, NodeViewSet
 from hbtui.data.store import StatusSource, StatusStore
 from hbtui.state.command_log import CommandLog
 from hbtui.state.history_cursor import HistoryPoint
@@ -88,6 +88,8 @@ class AppModel(Struct):
     _history_failovers: FailoverTracker = field(default_factory=FailoverTracker)  # from events alone
     _merged_events: list[ClusterEvent] = field(default_factory=list)
     _merged_key: object = None
+    _incidents: IncidentList = IncidentList()
+    _incident_inputs: tuple[ClusterStatus | None, object] = (None, None)
 
     def reset(self) -> None:
         """Discard the previous cluster's state, selection and undo steps before connecting to another."""
@@ -208,11 +210,26 @@ class AppModel(Struct):
             else text
         )
 
-    # -- Alarms and split brain ----------------------------------------------------------------------------------------
+    # -- Incidents and split brain -------------------------------------------------------------------------------------
 
-    def list_alarms(self) -> list[AlarmEntry]:
-        """Return all alarms, most severe first."""
-        return self.node_views.list_alarms(self.store, self.source)
+    @property
+    def incidents(self) -> IncidentList:
+        """The incidents of the displayed status, which may be a past one."""
+        point = self.history_point
+        if point is None:
+            return self.live_incidents
+        return self.node_views.list_incidents(self.store, self.source, point.past_events)
+
+    @property
+    def live_incidents(self) -> IncidentList:
+        """The current incidents. They are computed again only after a new status, event or contradiction."""
+        source = self.live_source
+        key = self.store.event_count, [item.key for item in self.node_views.contradictions if item.confirmed]
+        last_status, last_key = self._incident_inputs
+        if source.status is not last_status or key != last_key:
+            self._incidents = self.node_views.list_incidents(self.store, source, self.store.events)
+            self._incident_inputs = source.status, key
+        return self._incidents
 
     def is_responding(self, node: str) -> bool:
         """True if the TUI has a fresh status from the node itself, even if its peers consider it lost."""
@@ -234,7 +251,7 @@ class AppModel(Struct):
         views = list(self.node_views.by_node(self.store).values())
         now = status.at + max(0.0, source.age(self.clock()))
         return split_brain_banner.render_active(
-            self.node_views.list_alarms(self.store, source),
+            self.live_incidents.conflicts,
             self.node_views.contradictions,
             views,
             self.glyphs,

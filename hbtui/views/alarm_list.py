@@ -1,11 +1,11 @@
-"""Render the alarms page: the alarms and their acknowledgments, each node's view, and the recovery options.
+"""Render the alarms page: the incidents with their alarms, each node's view, and the recovery options.
 
 If a node's view is unavailable, the page shows the reason and never guesses.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from rich.cells import cell_len
 
@@ -23,87 +23,81 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_time
 from hbtui.data.merged_events import add_reporters
-from hbtui.data.node_views import AlarmEntry, DualRun, NodeViewSet
+from hbtui.data.node_views import DualRun, IncidentEntry, NodeViewSet
 from hbtui.data.store import STALE_AFTER_S, StatusStore
 from hbtui.views import formatting
 from hbtui.views.glyphs import CONTACT_STYLES
+from hbtui.views.headline import get_marker
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since
 
 Lines = list[Cell]
-MAX_NODE_WIDTH = 18
-
-
-def get_alarm_key(entry: AlarmEntry) -> str:
-    """Return a row key, which survives a change of the alarm's text."""
-    return f"alarm:{entry.alarm.code}/{entry.alarm.subject}/{','.join(entry.nodes)}"
-
-
-def _format_nodes(entry: AlarmEntry, nodes: Sequence[str]) -> str:
-    short_names = formatting.build_short_names(nodes)
-    text = ", ".join(short_names.get(node, node) for node in entry.nodes) or "-"
-    is_long = cell_len(text) > MAX_NODE_WIDTH and len(entry.nodes) > 1
-    return format_message("tui-nodes", count=len(entry.nodes)) if is_long else text
-
-
-def build_columns(entries: Iterable[AlarmEntry], nodes: Sequence[str]) -> tuple[Column, ...]:
-    node_width = min(MAX_NODE_WIDTH, max([5, *(cell_len(_format_nodes(entry, nodes)) for entry in entries)]))
-    return Column("ALARM", 0), Column("NODE", node_width), Column("AGE", 6), Column("ACK", 4)
+COLUMNS = (Column("INCIDENT", 0), Column("AGE", 6), Column("ACK", 3))
 
 
 def build_rows(
-    status: ClusterStatus, entries: Mapping[str, AlarmEntry], options: Mapping[str, RecoveryOption], view: ViewContext
+    status: ClusterStatus, entries: Sequence[IncidentEntry], options: Mapping[str, RecoveryOption], view: ViewContext
 ) -> list[Row]:
-    """Return the split-brain alarms, their recovery options and then the other alarms. The mappings are by row key."""
-    nodes, glyphs = [node.name for node in status.nodes], view.glyphs
-    short_names = formatting.build_short_names(nodes)
-
-    def build_alarm_row(key: str, entry: AlarmEntry) -> Row:
-        alarm = entry.alarm
-        glyph, tone = (glyphs.bad, "bad") if alarm.severity == "critical" else (glyphs.warn, "warn")
-        text = formatting.shorten_node_names(alarm.text, short_names)
-        return Row(
-            key,
-            (
-                ((f"{glyph} ", tone), (text, "text" if entry.acknowledgment else tone)),
-                cell(_format_nodes(entry, nodes)),
-                cell(formatting.format_duration(seconds_since(status, view, alarm.since)), "muted"),
-                cell(glyphs.ok, "calm") if entry.acknowledgment else cell("-", "muted"),
-            ),
-        )
-
-    rows = [build_alarm_row(key, entry) for key, entry in entries.items() if entry.from_comparison]
-    others = [build_alarm_row(key, entry) for key, entry in entries.items() if not entry.from_comparison]
+    """Return the conflicts between nodes, their recovery options and the other incidents. `options` is by row key."""
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    rows = [_build_incident_row(entry, status, view) for entry in entries if entry.is_conflict]
+    others = [_build_incident_row(entry, status, view) for entry in entries if not entry.is_conflict]
     if options:
         rows.append(Row("heading:options", (cell(format_message("tui-recovery-options"), "title"),), is_note=True))
         for key, option in options.items():
             title = (
-                (f"{glyphs.collapsed} ", "key"),
+                (f"{view.glyphs.collapsed} ", "key"),
                 (formatting.shorten_node_names(option.title, short_names), "strong"),
             )
-            rows.append(Row(key, (title, (), (), ())))
+            rows.append(Row(key, (title, (), ())))
         if others:
             rows.append(Row("heading:others", (cell(format_message("tui-other-alarms"), "title"),), is_note=True))
     return [*rows, *others]
 
 
-def render_selected(selected: AlarmEntry | RecoveryOption | None, status: ClusterStatus, view: ViewContext) -> Lines:
-    """Return the full text of an alarm with its acknowledgment, or the consequence and command of an option."""
+def _build_incident_row(entry: IncidentEntry, status: ClusterStatus, view: ViewContext) -> Row:
+    incident = entry.incident
+    glyph, tone = get_marker(incident, view.glyphs)
+    age_s = seconds_since(status, view, incident.since)
+    return Row(
+        entry.row_key,
+        (
+            ((f"{glyph} ", tone), (incident.title.text, "text" if entry.acknowledgment else tone)),
+            cell("-" if age_s is None else formatting.format_duration(age_s), "muted"),
+            cell(view.glyphs.ok, "calm") if entry.acknowledgment else cell("-", "muted"),
+        ),
+    )
+
+
+def render_selected(selected: IncidentEntry | RecoveryOption | None, status: ClusterStatus, view: ViewContext) -> Lines:
+    """Return an incident in full, or the consequence and command of an option."""
     lines: Lines = []
     if isinstance(selected, RecoveryOption):
         lines = [cell(selected.title, "strong"), cell(selected.consequence)]  # the table may have cut the title
         lines += [cell(f"$ {selected.command}", "calm")] if selected.command else []
     elif selected is not None:
-        alarm = selected.alarm
-        since = format_message("tui-alarm-since", at=format_time(alarm.since))
-        lines = [cell(alarm.text), cell(add_reporters(since, selected.nodes) if selected.nodes else since, "muted")]
-        if selected.acknowledgment is not None:
-            lines.append(cell(f"{view.glyphs.ok} {format_acknowledgment(selected.acknowledgment)}", "calm"))
+        lines = list(_render_incident(selected, view))
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
 
 
+def _render_incident(entry: IncidentEntry, view: ViewContext) -> Iterator[Cell]:
+    incident = entry.incident
+    since = "" if incident.since is None else format_message("tui-alarm-since", at=format_time(incident.since))
+    yield (incident.title.text, "strong"), (f"  {since}", "muted")
+    if entry.acknowledgment is not None:
+        yield cell(f"{view.glyphs.ok} {format_acknowledgment(entry.acknowledgment)}", "calm")
+    yield (f"{format_message('incident-label-impact')} ", "muted"), (incident.impact.text, "text")
+    yield (f"{format_message('incident-label-next')} ", "muted"), (incident.action.text.text, "text")
+    if incident.action.command:
+        yield cell(f"$ {incident.action.command}", "calm")
+    for detail in incident.details:
+        reporters = {alarm.node for alarm in incident.alarms if alarm.node and alarm.text == detail.text}
+        text = add_reporters(detail.text, list(reporters)) if reporters else detail.text
+        yield (f"{view.glyphs.dot} ", "muted"), (text, "text")
+
+
 def render_detail(
-    selected: AlarmEntry | RecoveryOption | None,
+    selected: IncidentEntry | RecoveryOption | None,
     status: ClusterStatus,
     node_views: NodeViewSet,
     store: StatusStore,

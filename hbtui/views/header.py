@@ -1,4 +1,4 @@
-"""Render the header: the top line with the verdict, the tab bar, the alarm line and the maintenance banner.
+"""Render the header: the top line with the verdict, the tab bar and the maintenance banner.
 
 In a narrow terminal, the least important parts are dropped first. The verdict and the age of stale data are always
 shown, in words as well as in color.
@@ -17,7 +17,6 @@ from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time
-from hbtui.data.node_views import AlarmEntry
 from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
@@ -26,7 +25,6 @@ from hbtui.views.sparkline import TextRun
 
 _HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
 _BADGE_TONES = {"ok": "ok-badge", "warning": "warn-badge", "critical": "alarm", "unknown": "muted-badge"}
-MAINTENANCE_CODES = ("maintenance-running", "health-maintenance")  # what the maintenance banner reports instead
 SHOW_AGE_AFTER_S = 1.2
 MIN_GAP_WIDTH = 2  # minimum cells between the left and right parts of the top line
 
@@ -41,7 +39,7 @@ def _evaluate_state(source: StatusSource, now: float, alarms: Sequence[Alarm]) -
 def describe_health(source: StatusSource, now: float, alarms: Sequence[Alarm] = ()) -> TextRun:
     """Return the verdict as (text, style name).
 
-    It is evaluated from the status of the connection `source`, plus the `alarms` that are known from other nodes.
+    It is evaluated from the status of the connection `source`, plus the `alarms` from comparing the nodes.
     """
     state = _evaluate_state(source, now, alarms)
     return format_message(f"tui-health-{state}"), _HEALTH_TONES[state]
@@ -93,7 +91,7 @@ def truncate(text: str, width: int, glyphs: Glyphs) -> str:
     return line.rstrip(" .,:;") + glyphs.ellipsis
 
 
-def _justify(left: Cell, right: Cell, width: int) -> Cell:
+def justify(left: Cell, right: Cell, width: int) -> Cell:
     return (*left, (" " * max(1, width - line_width(left) - line_width(right)), "text"), *right)
 
 
@@ -113,7 +111,7 @@ def render_top_line(
         wall_time: The current time, in Unix seconds.
         glyphs: The glyph set.
         width: The available width, in cells.
-        alarms: The alarms of all nodes, which affect the verdict.
+        alarms: The alarms from comparing the nodes, which affect the verdict.
     """
     status = current.status
     state, fresh = _evaluate_state(current, now, alarms), current.is_fresh(now)
@@ -138,7 +136,7 @@ def render_top_line(
             break
         left, right = ([item for item in side if item[1] is not part] for side in (left, right))
     left_runs, right_runs = (tuple(run for __, runs in side for run in runs) for side in (left, right))
-    return _justify(left_runs, right_runs, width)
+    return justify(left_runs, right_runs, width)
 
 
 def is_group_up(group: GroupStatus) -> bool:
@@ -214,53 +212,6 @@ def render_tabs(tabs: Sequence[tuple[str, str]], current: int, width: int, *, co
     ]
 
 
-def _render_notice(glyph: str, text: str, tone: str, suffix: Cell, glyphs: Glyphs, width: int) -> Cell:
-    """Return a line whose `text` is shortened as necessary to keep `suffix` at its right end."""
-    available = max(8, width - line_width(suffix) - 3 - MIN_GAP_WIDTH)
-    return _justify(((f" {glyph} {truncate(text, available, glyphs)}", tone),), suffix, width)
-
-
-def render_alarm_line(
-    source: StatusSource, entries: Sequence[AlarmEntry], key: str, glyphs: Glyphs, now: float, width: int
-) -> Cell:
-    """Return the most severe alarm with the number of others or, without one, what else explains the verdict.
-
-    The result is empty if there is nothing to report. Split brain and maintenance have their own banners.
-
-    Args:
-        source: The connection whose status is displayed. It must have one.
-        entries: The alarms of all nodes, most severe first.
-        key: The display name of the key that opens the alarms page.
-        glyphs: The glyph set.
-        now: The current time, in monotonic seconds.
-        width: The available width, in cells.
-    """
-    status = source.status
-    assert status is not None
-    listed = [item for item in entries if not item.from_comparison and item.alarm.code not in MAINTENANCE_CODES]
-    suffix: Cell = ()
-    if listed:
-        worst, reporters = listed[0].alarm, listed[0].nodes
-        text, critical = worst.text, worst.severity == "critical"
-        if len(reporters) == 1 and reporters[0] != status.node and reporters[0] not in text:
-            text = f"{reporters[0]}: {text}"  # it would read as if it concerned the connected node
-        age = formatting.format_uptime(status.at + max(0.0, source.age(now)) - worst.since)
-        more = f"  {format_message('tui-alarms-more', count=len(listed) - 1)}" if len(listed) > 1 else ""
-        suffix = ((f"{age}{more}  ", "muted"), (key, "key"), (f" {_('Details')} ", "text"))
-    elif not source.is_fresh(now):
-        text, critical = source.reason or format_message("health-stale"), False
-    else:
-        maintained = {group.name for group in status.groups if group.state == "maintenance"}
-        problems = evaluate_health(status).problems
-        problem = next((p for p in problems if p.code not in MAINTENANCE_CODES and p.subject not in maintained), None)
-        if problem is None:
-            return ()
-        text, critical = problem.text, problem.state == "critical"
-    text = formatting.shorten_node_names(text, formatting.build_short_names([node.name for node in status.nodes]))
-    glyph, tone = (glyphs.bad, "bad") if critical else (glyphs.warn, "warn")
-    return _render_notice(glyph, text, tone, suffix, glyphs, width)
-
-
 def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, width: int) -> Cell:
     """Return the banner that names the nodes and groups in maintenance; empty if there are none.
 
@@ -273,4 +224,6 @@ def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, wid
     if not names:
         return ()
     text = format_message("tui-maintenance-banner", names=", ".join(names))
-    return _render_notice(glyphs.pause, text, "calm", ((key, "key"), (f" {_('Overrides')} ", "text")), glyphs, width)
+    suffix: Cell = ((key, "key"), (f" {_('Overrides')} ", "text"))
+    available = max(8, width - line_width(suffix) - 3 - MIN_GAP_WIDTH)
+    return justify(((f" {glyphs.pause} {truncate(text, available, glyphs)}", "calm"),), suffix, width)

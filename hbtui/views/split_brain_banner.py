@@ -11,11 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from rich.cells import cell_len, set_cell_size
 
-from hbcore.api.client.public import Contradiction, NodeView, find_partitions
+from hbcore.api.client.public import Contradiction, NodeView, find_acknowledgment, find_partitions
+from hbcore.api.schema import Alarm
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
 from hbcore.messages.text_width import pad
-from hbtui.data.node_views import AlarmEntry, DualRun
+from hbtui.data.node_views import DualRun
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.header import truncate
@@ -26,7 +27,7 @@ MAX_GROUP_NAMES = 3  # per partition
 
 
 def render_active(
-    entries: Sequence[AlarmEntry],
+    conflicts: Sequence[Alarm],
     contradictions: Sequence[Contradiction],
     views: Sequence[NodeView],
     glyphs: Glyphs,
@@ -38,24 +39,21 @@ def render_active(
 
     `now` is in Unix seconds, on the same clock as the alarms. `width` and `height` are the size of the terminal.
     """
-    conflicts = [entry for entry in entries if entry.from_comparison]
     if not conflicts:
         return []
     worst = conflicts[0]
-    tone = "alarm" if worst.alarm.severity == "critical" else "warn"
+    tone = "alarm" if worst.severity == "critical" else "warn"
     short_names = formatting.build_short_names([view.node for view in views])
     more = f" +{len(conflicts) - 1}" if len(conflicts) > 1 else ""
-    suffix = f"{more}  {formatting.format_duration(now - worst.alarm.since)}  {format_message('tui-banner-key')} "
-    text = formatting.shorten_node_names(worst.alarm.text, short_names)
+    suffix = f"{more}  {formatting.format_duration(now - worst.since)}  {format_message('tui-banner-key')} "
+    text = formatting.shorten_node_names(worst.text, short_names)
     max_width = width - cell_len(suffix) - 4
     text = text if cell_len(text) <= max_width else first_sentence(text)
     lines = [_render_line(pad(truncate(text, max(2, max_width), glyphs), max_width) + suffix, tone, glyphs, width)]
     if height >= TWO_LINE_MIN_HEIGHT and tone == "alarm":
-        acknowledged = (
-            [format_message("tui-banner-acknowledged", by=worst.acknowledgment.by)]
-            if worst.acknowledgment is not None
-            else []
-        )
+        acknowledged = []
+        if (ack := find_acknowledgment(worst, [view.status for view in views])) is not None:
+            acknowledged.append(format_message("tui-banner-acknowledged", by=ack.by))
         for with_votes in (True, False):
             text = " | ".join(
                 [*_describe_partitions(views, contradictions, short_names, with_votes=with_votes), *acknowledged]

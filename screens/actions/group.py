@@ -44,9 +44,14 @@ def confirm_test(app: BaseApp) -> None:
 
 def open_output(app: BaseApp) -> None:
     if (group := app.model.selected_group()) is not None:
-        resource = app.model.selected_resource()
-        names = [resource] if resource else [*(member.name for member in group.resources), HOOKS_RESOURCE]
-        app.open_page(OutputPage(app.model, group.name, names))
+        open_logs(app, group.name, app.model.selected_resource() or "")
+
+
+def open_logs(app: BaseApp, group_name: str, resource: str) -> None:
+    """Show the logs of a resource or, if the group has none of that name, of all its resources and hooks."""
+    groups = app.model.status.groups if app.model.status else []
+    members = [member.name for group in groups if group.name == group_name for member in group.resources]
+    app.open_page(OutputPage(app.model, group_name, [resource] if resource in members else [*members, HOOKS_RESOURCE]))
 
 
 # -- Conditions --------------------------------------------------------------------------------------------------------

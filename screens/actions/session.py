@@ -82,7 +82,7 @@ ACTIONS = (
     UiAction("ui.undo", "u", "Undo", undo, "Revert this session's last change", "cluster", mutates=True,
              blocker=lambda app: None if app.model.log.last_undoable else format_message("tui-undo-nothing")),
     UiAction("ui.alarm", "exclamation_mark", "Alarms", lambda app: app.open_page(AlarmsPage(app.model)),
-             "Alarms, each node's view, and recovery options", "cluster", footer=95,
+             "Incidents, each node's view, and recovery options", "cluster", footer=95,
              suggested=lambda app: app.view.ID == "overview"),
     UiAction("ui.overrides", "r", "Overrides", lambda app: app.open_page(OverridesPage(app.model)),
              "Pinned or stopped groups and standby nodes: who and why", "cluster"),

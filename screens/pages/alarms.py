@@ -1,4 +1,4 @@
-"""The alarms page: the alarms of all nodes, recovery options for a split brain, and each node's view of the cluster.
+"""The alarms page: the incidents, recovery options for a split brain, and each node's view of the cluster.
 
 Choosing an option never changes the cluster directly: it opens the confirmation dialog or copies the option's command.
 """
@@ -13,7 +13,7 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError, RecoveryOption
 from hbcore.api.schema import Action, Alarm
 from hbcore.messages import format_message
-from hbtui.data.node_views import AlarmEntry
+from hbtui.data.node_views import IncidentEntry
 from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import alarm_list, detail
@@ -29,7 +29,9 @@ def _get_page(app: BaseApp) -> AlarmsPage:
 
 def _find_acknowledge_blocker(app: BaseApp) -> str | None:
     entry = _get_page(app).selected_entry
-    return format_message("tui-already-acknowledged") if entry is not None and entry.acknowledgment else None
+    if entry is None or entry.unacknowledged:
+        return None
+    return format_message("tui-already-acknowledged" if entry.acknowledgment else "tui-nothing-to-acknowledge")
 
 
 def _find_option_blocker(app: BaseApp) -> str | None:
@@ -40,13 +42,14 @@ def _find_option_blocker(app: BaseApp) -> str | None:
 class AlarmsPage(InputView, TableDetailView):
     DEFAULT_CSS = "AlarmsPage > #page { height: auto; max-height: 50%; }"  # only the first base passes its CSS on
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-ack-comment", 200
+    EXPLAINS_INCIDENTS = True
     ACTIONS = (
         UiAction("alarms.acknowledge", "a", "Acknowledge", lambda app: _get_page(app).ask_for_comment(everything=False),
-                 "Record that you have seen the alarm; it stays active", "cluster", ("alarm",), mutates=True,
+                 "Record that you have seen the incident; it stays active", "cluster", ("incident",), mutates=True,
                  requires="acknowledge", footer=1, blocker=_find_acknowledge_blocker),
         UiAction("alarms.acknowledge_all", "plus", "Acknowledge all",
                  lambda app: _get_page(app).ask_for_comment(everything=True),
-                 "Record that you have seen all alarms; they stay active", "cluster", mutates=True,
+                 "Record that you have seen all incidents; they stay active", "cluster", mutates=True,
                  requires="acknowledge", footer=2, when=lambda app: len(_get_page(app).unacknowledged) > 1),
         UiAction("alarms.recover", "enter", "Preview", lambda app: _get_page(app).choose_option(),
                  "Preview the recovery option", "cluster", ("option",), footer=1,
@@ -58,7 +61,7 @@ class AlarmsPage(InputView, TableDetailView):
 
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-alarms"), "tui-no-alarms", "")
-        self._entries: dict[str, AlarmEntry] = {}  # by row key, as displayed
+        self._entries: dict[str, IncidentEntry] = {}  # by row key, as displayed
         self._options: dict[str, RecoveryOption] = {}
         self._commented: list[Alarm] = []  # the alarms for which the input field is open
 
@@ -66,18 +69,20 @@ class AlarmsPage(InputView, TableDetailView):
 
     def update_content(self) -> None:
         model = self.model
-        self._entries = {alarm_list.get_alarm_key(entry): entry for entry in model.list_alarms()}
+        self._entries = {entry.row_key: entry for entry in model.incidents.entries}
         options = model.node_views.list_options(model.store) if model.history_point is None else []
         self._options = {f"option:{option.title}": option for option in options}
         self.empty_code = "health-stale" if model.stale else "tui-no-alarms"
         super().update_content()
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
-        return alarm_list.build_columns(self._entries.values(), self.model.node_names) if self._entries else ()
+        return alarm_list.COLUMNS if self._entries else ()
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         status = self.model.status
-        return alarm_list.build_rows(status, self._entries, self._options, view) if status is not None else []
+        if status is None:
+            return []
+        return alarm_list.build_rows(status, list(self._entries.values()), self._options, view)
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
         model, status = self.model, self.model.status
@@ -89,7 +94,7 @@ class AlarmsPage(InputView, TableDetailView):
         return alarm_list.render_detail(selected, status, model.node_views, model.store, view)
 
     @property
-    def selected_entry(self) -> AlarmEntry | None:
+    def selected_entry(self) -> IncidentEntry | None:
         return self._entries.get(self.selection)
 
     @property
@@ -99,7 +104,7 @@ class AlarmsPage(InputView, TableDetailView):
     def clipboard_text(self) -> str:
         if (option := self.selected_option) is not None:
             return option.command or option.title
-        return entry.alarm.text if (entry := self.selected_entry) is not None else ""
+        return entry.incident.title.text if (entry := self.selected_entry) is not None else ""
 
     def go_back(self) -> bool:
         if not self.input.display:
@@ -135,12 +140,13 @@ class AlarmsPage(InputView, TableDetailView):
     # -- Acknowledgment ------------------------------------------------------------------------------------------------
 
     @property
-    def unacknowledged(self) -> list[AlarmEntry]:
-        return [entry for entry in self._entries.values() if entry.acknowledgment is None]
+    def unacknowledged(self) -> list[IncidentEntry]:
+        return [entry for entry in self._entries.values() if entry.unacknowledged]
 
     def ask_for_comment(self, *, everything: bool) -> None:
         """Open the input field. An alarm that appears while the user is typing is not acknowledged."""
-        self._commented = [entry.alarm for entry in self.unacknowledged if everything or entry is self.selected_entry]
+        entries = [entry for entry in self.unacknowledged if everything or entry is self.selected_entry]
+        self._commented = [alarm for entry in entries for alarm in entry.unacknowledged]
         self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:

@@ -85,19 +85,20 @@ class ClustersPage(InputView, TableView):
         return clusters.COLUMNS
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        rows = [
-            clusters.build_row(name, self.get_source(name), targets == self.current_targets, view)
-            for name, targets in self.clusters.items()
-        ]
+        rows = []
+        for name, targets in self.clusters.items():
+            model = self.get_model(name)
+            is_current = targets == self.current_targets
+            rows.append(clusters.build_row(name, model.live_source, model.live_incidents, is_current, view))
         if self.current_targets not in self.clusters.values():
             name = self.model.status.cluster if self.model.status else format_message("tui-clusters-current")
-            row = clusters.build_row(name, self.model.live_source, True, view)
+            row = clusters.build_row(name, self.model.live_source, self.model.live_incidents, True, view)
             rows.insert(0, replace(row, key="cluster:"))  # a saved cluster may have the same name
         return rows
 
-    def get_source(self, name: str) -> StatusSource:
+    def get_model(self, name: str) -> AppModel:
         targets = tuple(self.clusters[name])
-        return (self.feeds[targets][0] if targets in self.feeds else self.model).live_source
+        return self.feeds[targets][0] if targets in self.feeds else self.model
 
     # -- Switching, adding and removing --------------------------------------------------------------------------------
 

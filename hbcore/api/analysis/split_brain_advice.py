@@ -163,6 +163,14 @@ def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Ackn
     return max(matches, key=lambda ack: ack.at, default=None)
 
 
+def find_joint_acknowledgment(alarms: Sequence[Alarm], statuses: Sequence[ClusterStatus]) -> Acknowledgment | None:
+    """Return the latest acknowledgment of the alarms, or None unless each of them has one."""
+    found = [ack for alarm in alarms if (ack := find_acknowledgment(alarm, statuses)) is not None]
+    if len(found) < len(alarms):
+        return None
+    return max(found, key=lambda ack: ack.at, default=None)
+
+
 def format_acknowledgment(ack: Acknowledgment) -> str:
     reason = f": {ack.reason}" if ack.reason else ""
     return format_message("alarm-acknowledged-by", by=ack.by, at=format_time(ack.at), reason=reason)

@@ -17,6 +17,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.api.analysis.cluster_view import list_duplicates
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import Incident, list_incidents
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import build_split_brain_alarms
 from hbcore.api.client.connection import ApiClient, StatusUpdate, connect
@@ -28,6 +30,8 @@ from hbcore.api.schema import ClusterEvent, ClusterStatus, NodeStatus, Role
 from hbcore.api.server.listener import default_socket_path
 from hbcore.api.tasks import run_until_first_done
 
+INCIDENT_EVENTS = 500  # as many as the TUI fetches when it connects
+HEALTHY_EVENTS = 200  # they can only explain a fault that was repaired a short time ago
 POLL_INTERVAL_S = 1.0  # the rate at which hbcored sends status notifications
 MIN_POLL_INTERVAL_S = 0.1  # during a burst of events
 RETRY_DELAYS_S = (1.0, 2.0, 5.0, 10.0)
@@ -247,6 +251,12 @@ async def fetch_cluster_view(
     if compare or list_duplicates(status):
         return await _add_split_brain_alarms(client, status, target, tool)
     return status
+
+
+async def fetch_incidents(client: ApiClient, status: ClusterStatus) -> list[Incident]:
+    """Return the incidents of a status from `fetch_cluster_view`, told with the events that the node knows."""
+    is_healthy = evaluate_health(status).state == "ok"
+    return list_incidents(status, await client.get_events(limit=HEALTHY_EVENTS if is_healthy else INCIDENT_EVENTS))
 
 
 async def _add_split_brain_alarms(

@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
-from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view
+from hbcore.api.client.public import ApiClient, ControlError, Incident, fetch_cluster_view, fetch_incidents
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.command import Invocation, command
 from hbcore.cli.hbctl import EXIT_CODES
@@ -50,14 +50,14 @@ class NagiosResult(Struct, frozen=True):
     Attributes:
         state: The plugin's exit code, which is also an index into `STATE_NAMES`.
         text: The one-line summary.
-        problems: The text of each problem, the most severe first.
+        incidents: The incidents, worst first.
         perfdata: The performance data.
         manual_failover: The groups that would not fail over automatically.
     """
 
     state: int
     text: str
-    problems: Sequence[str] = ()
+    incidents: Sequence[Incident] = ()
     perfdata: Sequence[PerfDatum] = ()
     manual_failover: Sequence[str] = ()
 
@@ -72,7 +72,7 @@ def health(invocation: Invocation) -> int:
     async def check_health(client: ApiClient) -> NagiosResult:
         status = await fetch_cluster_view(client, invocation.target or "", invocation.tool)
         age_s = None if invocation.host else time.time() - status.at  # a remote host's clock may differ
-        return build_result(status, age_s)
+        return build_result(status, await fetch_incidents(client, status), age_s)
 
     try:
         result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))
@@ -87,9 +87,10 @@ def health(invocation: Invocation) -> int:
     return result.state
 
 
-def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
+def build_result(status: ClusterStatus, incidents: Sequence[Incident], age_s: float | None) -> NagiosResult:
     """Evaluate a status as a plugin result. `age_s` is the age of the status, or None if unknown."""
-    verdict = evaluate_cluster_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
+    is_stale = age_s is not None and age_s > MAX_STATUS_AGE_S
+    verdict = evaluate_cluster_health(status, stale=is_stale)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
     perfdata = [
@@ -98,16 +99,26 @@ def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
         PerfDatum("groups_started", started, max=len(status.groups)),
         PerfDatum("alarms", len(status.all_alarms)),
     ]
-    texts = [problem.text for problem in verdict.problems]
-    if not texts:
+    if is_stale:
+        return NagiosResult(UNKNOWN, format_message("health-stale"), perfdata=perfdata)
+    unresolved = [incident for incident in incidents if incident.state != "ok"]
+    if unresolved:
+        text = _summarize_incident(unresolved[0])
+        if len(unresolved) > 1:
+            text = format_message("health-more", first=text, count=len(unresolved) - 1)
+    else:
         text = format_message(
             "health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups)
         )
         if verdict.manual_failover:
             text += "; " + format_message("health-manual", groups=", ".join(verdict.manual_failover))
-    else:
-        text = format_message("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
-    return NagiosResult(STATE_NAMES.index(verdict.state.upper()), text, texts, perfdata, verdict.manual_failover)
+    return NagiosResult(STATE_NAMES.index(verdict.state.upper()), text, incidents, perfdata, verdict.manual_failover)
+
+
+def _summarize_incident(incident: Incident) -> str:
+    step = incident.action
+    text = format_message("health-incident", title=incident.title.text, step=step.text.text)
+    return f"{text} ({step.command})" if step.command and step.command not in text else text
 
 
 def format_plugin_output(result: NagiosResult) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import click
+import msgspec
 
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterEvent, ClusterStatus
@@ -22,6 +23,7 @@ from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
 
 if TYPE_CHECKING:
+    from hbcore.api.analysis.incidents import Incident
     from hbcore.api.client.connection import ApiClient
 
 REFRESH_S = 1.0
@@ -37,7 +39,8 @@ def status(invocation: Invocation, wide: bool, watch: bool) -> int:
     if watch:
         _watch_status(invocation, wide=wide)
     else:
-        _print_status(invocation, query_status(invocation), wide=wide)
+        current, incidents = invocation.query_api(lambda client: _fetch_with_incidents(invocation, client))
+        _print_status(invocation, current, incidents, wide=wide)
     return EXIT_OK
 
 
@@ -53,15 +56,22 @@ async def fetch_status(invocation: Invocation, client: ApiClient) -> ClusterStat
     return await fetch_cluster_view(client, invocation.target or "", invocation.tool, compare=False)
 
 
-def _print_status(invocation: Invocation, current: ClusterStatus, *, wide: bool) -> None:
+async def _fetch_with_incidents(invocation: Invocation, client: ApiClient) -> tuple[ClusterStatus, list[Incident]]:
+    from hbcore.api.client.peer_sessions import fetch_incidents
+
+    current = await fetch_status(invocation, client)
+    return current, await fetch_incidents(client, current)
+
+
+def _print_status(invocation: Invocation, current: ClusterStatus, incidents: Sequence[Incident], *, wide: bool) -> None:
     if invocation.json:
-        print_json(current)
+        print_json({**msgspec.to_builtins(current), "incidents": incidents})
         return
     target = invocation.target
     age_s = time.time() - current.at if (target is None or target.is_local) and current.at else None
     if age_s is not None and age_s < -1:  # the clock has been set back
         age_s = None
-    print_lines(status_text.format_status(current, render.Colorizer(sys.stdout), age_s, wide=wide))
+    print_lines(status_text.format_status(current, render.Colorizer(sys.stdout), age_s, incidents=incidents, wide=wide))
 
 
 def _watch_status(invocation: Invocation, *, wide: bool) -> None:
@@ -88,10 +98,10 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
 
     async def refresh(client: ApiClient) -> None:
         while True:
-            current = await fetch_status(invocation, client)
+            current, incidents = await _fetch_with_incidents(invocation, client)
             details = [item.state for item in current.checks], [item.state for item in current.replicas]
             if begin_frame((_collect_states(current, {}), current.quorum, current.location_overrides, details)):
-                _print_status(invocation, current, wide=wide)
+                _print_status(invocation, current, incidents, wide=wide)
             await asyncio.sleep(REFRESH_S)
 
     while True:

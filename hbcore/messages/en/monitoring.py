@@ -17,6 +17,13 @@ Copy prometheus-rules.yml to your Prometheus server, and import the other two fi
 For Nagios and Icinga: hbctl health""",
     # hbctl health
     "health-ok": "{online} of {nodes} nodes online, {started} of {groups} groups started",
+    "health-incident": "{title}. Next: {step}",
+    "incident-label-impact": "Impact:",
+    "incident-label-next": "Next:  ",
+    "incident-state-critical": "CRITICAL",
+    "incident-state-warning": "WARNING",
+    "incident-state-unknown": "UNKNOWN",
+    "incident-state-ok": "RECOVERED",
     "health-more": "{first} (and {count} more: hbctl status)",
     "health-stale": "The status is out of date, so the state of the cluster is unknown.",
     "health-manual": "manual failover: {groups}",

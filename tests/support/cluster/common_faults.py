@@ -14,11 +14,15 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import msgspec
 from msgspec import Struct
 
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HBCORED, until, write_file
+from tests.support.cluster.queries import HBCORED, alarms, until, write_file
 
 NODES = ("node1", "node2", "node3")
 SECOND_LINK = "eth1"
@@ -56,7 +60,8 @@ class Fault(Struct, frozen=True):
     """A fault, and the state in which it leaves the cluster.
 
     Attributes:
-        inject: Causes the fault, and returns once the cluster has noticed it.
+        inject: Causes the fault.
+        kind: The `Incident.kind` that it leads to.
         owner: The node that serves the page afterward, or None if none does.
         observers: The nodes on the serving side or, without quorum, those that still run.
         is_outage: Whether the client loses the page.
@@ -65,6 +70,7 @@ class Fault(Struct, frozen=True):
     """
 
     inject: Callable[[Cluster], object]
+    kind: str
     owner: str | None
     observers: tuple[str, ...] = NODES
     is_outage: bool = True
@@ -92,18 +98,34 @@ def running_cluster(fault: Fault, directory: Path) -> Iterator[Cluster]:
         yield c
 
 
+def read_view(c: Cluster, node: str) -> tuple[ClusterStatus, list[ClusterEvent]]:
+    """Return the merged view and the events through a node."""
+    status = msgspec.convert(c.call_api(node, "full-status", 10), ClusterStatus)
+    return status, msgspec.convert(c.call_api(node, "events", 10, limit=1000), list[ClusterEvent])
+
+
+def inject_and_settle(c: Cluster, fault: Fault) -> None:
+    """Cause the fault, and wait until every observer has recognized it and the cluster has finished its recovery."""
+
+    def is_settled(node: str) -> bool:
+        status, events = read_view(c, node)
+        (group,) = status.groups
+        is_recovered = fault.owner is None or (group.state, group.node) == ("started", fault.owner)
+        return is_recovered and any(incident.kind == fault.kind for incident in list_incidents(status, events))
+
+    fault.inject(c)
+    until(lambda: all(map(is_settled, fault.observers)), 90, 0.5)
+    if fault.owner is not None:
+        c.wait_served(by=fault.owner)
+
+
 def _is_healthy(c: Cluster, node: str) -> bool:
-    status = c.call_api(node, "full-status", 10)
+    status, events = read_view(c, node)
     return (
-        not status["alarms"]
-        and {link["state"] for link in status["links"]} == {"up"}
-        and {check["state"] for check in status["checks"]} >= {"passing"}
-        and _has_heard_all(c, node)
+        evaluate_health(status).state == "ok"
+        and {check.state for check in status.checks} == {"passing"}
+        and {event.node for event in events} == set(NODES)
     )
-
-
-def _has_heard_all(c: Cluster, node: str) -> bool:
-    return {event["node"] for event in c.call_api(node, "events", limit=1000)} == set(NODES)
 
 
 def _add_second_link(c: Cluster) -> None:
@@ -129,14 +151,22 @@ def _sh(c: Cluster, node: str, line: str) -> None:
     assert result.code == 0, result
 
 
-def _drop_input(c: Cluster, node: str, match: str) -> None:
-    _sh(c, node, f"nft 'table inet filter {{ chain input {{ type filter hook input priority 0; {match} drop; }}; }}'")
+def _block_heartbeats(c: Cluster) -> None:
+    chain = "type filter hook input priority 0; udp dport 694 drop;"
+    _sh(c, "node3", f"nft 'table inet filter {{ chain input {{ {chain} }}; }}'")
+
+
+def _isolate_owner(c: Cluster) -> None:
+    """Cut node1 off, and wait until it has been fenced, has booted and has alarms of its own about the others."""
+    c.cut_link("node1", silent=True)
+    until(lambda: "alarm-node-not-seen" in alarms(c, "node1"), 90, 0.5)
 
 
 def _make_unstartable(c: Cluster) -> None:
     for node in NODES:
         write_file(c.directory(node, "config") / "start-error", "Syntax error on line 12 of /etc/httpd.conf\n")
     c.kill("node1", "web")
+    until(lambda: all("why-start-failed-here" in alarms(c, node) for node in NODES), 90, 0.5)
 
 
 def _fail_stop(c: Cluster) -> None:
@@ -146,8 +176,9 @@ def _fail_stop(c: Cluster) -> None:
 
 def _kill_fence_device(c: Cluster) -> None:
     """Make node1's device refuse connections. A reload checks it now, instead of within ten minutes."""
+    edit = 's/(PDU_ADDRESS, PDU_PORT), /(PDU_ADDRESS, 1 if node == "node1" else PDU_PORT), /'
     for node in NODES:
-        _sh(c, node, """sed -i 's/(PDU_ADDRESS, PDU_PORT), /(PDU_ADDRESS, 1 if node == "node1" else PDU_PORT), /' /usr/sbin/fence_lab""")
+        _sh(c, node, f"sed -i '{edit}' /usr/sbin/fence_lab")
     for node in NODES:
         assert c.hbctl(node, "system", "reload").code == 0
 
@@ -157,20 +188,26 @@ def _lose_quorum(c: Cluster) -> None:
     c.power_off("node3")
 
 
+def _lose_link(c: Cluster) -> None:
+    _configure_switch(c, "link set node2-second down")
+
+
+def _fill_disk(c: Cluster) -> None:
+    _sh(c, "node2", "! cat /dev/zero >/var/lib/hbcore/core")
+
+
 SURVIVORS = ("node2", "node3")
 FAULTS = {
-    "power-loss": Fault(lambda c: c.power_off("node1"), "node2", SURVIVORS),
-    "partition": Fault(lambda c: c.cut_link("node1", silent=True), "node2", SURVIVORS, fence_action="reboot"),
-    "lost-link": Fault(
-        lambda c: _configure_switch(c, "link set node2-second down"), "node1", is_outage=False, has_second_link=True
-    ),
-    "firewall": Fault(lambda c: _drop_input(c, "node3", "udp dport 694"), "node1", ("node1", "node2"), is_outage=False),
-    "lost-gateway": Fault(lambda c: c.set_ping_node(False), "node1", is_outage=False),
-    "crashed-service": Fault(lambda c: c.kill("node1", "web"), "node1"),
-    "hung-service": Fault(lambda c: c.kill("node1", "web", "STOP"), "node1"),
-    "unstartable-service": Fault(_make_unstartable, None),
-    "failed-stop": Fault(_fail_stop, "node2", SURVIVORS),
-    "dead-fence-device": Fault(_kill_fence_device, "node1", is_outage=False),
-    "full-disk": Fault(lambda c: _sh(c, "node2", "! cat /dev/zero >/var/lib/hbcore/core"), "node1", is_outage=False),
-    "lost-quorum": Fault(_lose_quorum, "node1", ("node1",), is_outage=False),
+    "power-loss": Fault(lambda c: c.power_off("node1"), "node-fenced", "node2", SURVIVORS),
+    "partition": Fault(_isolate_owner, "node-fenced", "node2", SURVIVORS, fence_action="reboot"),
+    "lost-link": Fault(_lose_link, "link", "node1", is_outage=False, has_second_link=True),
+    "firewall": Fault(_block_heartbeats, "firewall", "node1", ("node1", "node2"), is_outage=False),
+    "lost-gateway": Fault(lambda c: c.set_ping_node(False), "ping", "node1", is_outage=False),
+    "crashed-service": Fault(lambda c: c.kill("node1", "web"), "service-failed", "node1"),
+    "hung-service": Fault(lambda c: c.kill("node1", "web", "STOP"), "service-hung", "node1"),
+    "unstartable-service": Fault(_make_unstartable, "start-failed", None),
+    "failed-stop": Fault(_fail_stop, "stop-fenced", "node2", SURVIVORS),
+    "dead-fence-device": Fault(_kill_fence_device, "fence-device", "node1", is_outage=False),
+    "full-disk": Fault(_fill_disk, "disk-full", "node1", is_outage=False),
+    "lost-quorum": Fault(_lose_quorum, "no-quorum", "node1", ("node1",), is_outage=False),
 }

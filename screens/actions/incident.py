@@ -1,0 +1,84 @@
+"""The actions that take an incident's next step.
+
+They apply to the selected incident on the alarms page, and elsewhere to the one in the headline.
+"""
+
+from __future__ import annotations
+
+from hbcore.api.client.public import Incident, NextAction
+from hbcore.messages import format_message
+from hbcore.messages.i18n import _
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.views import headline
+from hbtui.views.preview import format_title
+from screens.actions.group import open_logs
+from screens.base import BaseApp, UiAction
+
+_TABS = {"events": ("events", "Events"), "links": ("network", "Network"), "fencing": ("fencing", "Fencing")}
+
+
+def find_incident(app: BaseApp) -> Incident | None:
+    """Return the incident to which the actions apply, or None."""
+    model = app.model
+    entries = model.incidents.entries
+    if model.selection.startswith("incident:"):
+        return next((entry.incident for entry in entries if entry.row_key == model.selection), None)
+    return next((entry.incident for entry in headline.select_incidents(entries)), None)
+
+
+def _get_next_action(app: BaseApp) -> NextAction:
+    incident = find_incident(app)
+    assert incident is not None, "the blockers require one"
+    return incident.action
+
+
+def _find_inspect_blocker(app: BaseApp) -> str | None:
+    incident = find_incident(app)
+    if incident is None:
+        return format_message("tui-no-alarms")
+    return None if incident.action.view else format_message("tui-incident-no-view")
+
+
+def _find_fix_blocker(app: BaseApp) -> str | None:
+    incident = find_incident(app)
+    if incident is None:
+        return format_message("tui-no-alarms")
+    return None if incident.action.command else format_message("tui-incident-no-command")
+
+
+def inspect(app: BaseApp) -> None:
+    step = _get_next_action(app)
+    if step.view == "logs":
+        open_logs(app, step.group, step.resource)
+    else:
+        app.show_tab(_TABS[step.view][0])
+
+
+def fix(app: BaseApp) -> None:
+    """Confirm the command of the next action. One that the TUI cannot send is copied instead."""
+    step = _get_next_action(app)
+    if step.action is None:
+        copy_to_clipboard(app, step.command)
+    else:
+        app.confirm(step.action)
+
+
+def list_hints(app: BaseApp, incident: Incident) -> list[tuple[str, str]]:
+    """Return the key and the label of each action that is available for an incident."""
+    step = incident.action
+    hints = []
+    if step.view:
+        hints.append((INSPECT.format_key(app), _("Logs" if step.view == "logs" else _TABS[step.view][1])))
+    if step.action is not None and app.model.read_only_reason() is None:
+        hints.append((FIX.format_key(app), format_title(step.action, app.model)))
+    elif step.action is None and step.command:
+        hints.append((FIX.format_key(app), format_message("tui-incident-copy", command=step.command)))
+    return [(key, label) for key, label in hints if key]
+
+
+INSPECT = UiAction("incident.inspect", "i", "Inspect incident", inspect,
+                   "Show the logs, events, links or fence devices that explain it", "cluster",
+                   blocker=_find_inspect_blocker)  # fmt: skip
+FIX = UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action, or copy its command",
+               "cluster", blocker=_find_fix_blocker)  # fmt: skip
+ACTIONS = (INSPECT, FIX)
