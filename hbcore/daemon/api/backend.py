@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -18,10 +18,11 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
 from hbcore.api import schema
-from hbcore.api.action_commands import add_commands
+from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
+from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
@@ -49,6 +50,8 @@ LOST_PEER_TIMEOUT_S = 0.25  # for the status of a lost peer, which is usually of
 FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
+# These may take a group from its node, so their undo must know whether its failback was suspended there.
+DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP, CommandVerb.CLEAR)
 
 
 ABILITIES = schema.BackendCapabilities(
@@ -165,7 +168,26 @@ class DaemonBackend:
             await self._migration.refresh(action.verb)
             if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
                 return None, replace(self._make_empty_plan(action), refusal=make_message("migration-in-progress"))
-        return self._make_plan(action, await self._fetch_peer_failures(action))
+        held = await self._fetch_held_groups() if action.verb in DISPLACING_VERBS else set()
+        return self._make_plan(action, await self._fetch_peer_failures(action), held)
+
+    async def _fetch_held_groups(self) -> set[str]:
+        """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked."""
+        state, now_ns = self._engine.state, clock.now_ns()
+        live = state.live_peers(now_ns)
+        holders = set()
+        for name, group in state.groups.items():
+            target = state.failback_node(group)
+            can_fail_back = target in (state.node_name, *live) and not state.is_standby(target)
+            if can_fail_back and state.config.has_auto_failback(group.definition):
+                holders |= {state.running_node(name, now_ns)} - {target}
+        statuses = await self._peers.fetch_statuses(holders & live) if holders & live else []
+        return {
+            group.name
+            for peer in statuses
+            for group in peer.status.groups
+            if group.node == peer.status.node and group.failback == "manual"
+        }
 
     async def _fetch_peer_failures(self, action: Action) -> dict[str, bool]:
         """For a cleanup, return whether each peer that answers has a failure of the group; otherwise nothing."""
@@ -180,7 +202,7 @@ class DaemonBackend:
         }
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool]
+        self, action: Action, peer_failures: Mapping[str, bool], held: Container[str] = ()
     ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
@@ -195,7 +217,7 @@ class DaemonBackend:
             explanation = self._make_message(repetition.code, repetition.args)
             return repetition, replace(self._make_empty_plan(action), unchanged=explanation)
         preview_only = plan.refused or command.verb in PREVIEW_ONLY
-        return None if preview_only else plan, self._to_api_plan(action, plan)
+        return None if preview_only else plan, self._to_api_plan(action, plan, held)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """Plan an action and submit it to the engine, unless it is refused, stale or only a preview.
@@ -318,8 +340,14 @@ class DaemonBackend:
             duration_s=action.duration_s,
             ignore_arp=action.ignore_arp,
         )
+        try:
+            restore = decode_record(action.undo_id).changes if action.undo_id else ()
+        except ControlError as error:
+            return error.message
+        if command.verb is CommandVerb.UNDO:
+            return Command(command.verb, restore=restore)
         if command.verb is CommandVerb.INHERIT:
-            return replace(command, other=action.resource or "")
+            return replace(command, other=action.resource or "", restore=restore)
         if command.group not in self._engine.state.groups:  # it may be a display name
             ids = {group.display_name: group.name for group in config.groups}
             command = replace(command, group=ids.get(command.group, command.group))
@@ -337,26 +365,16 @@ class DaemonBackend:
                 )
         return command
 
-    def _make_empty_plan(self, action: Action, undo: Iterable[Command] = (), *, level: int = 0) -> schema.ActionPlan:
-        plan = schema.ActionPlan(
+    def _make_empty_plan(self, action: Action, *, level: int = 0) -> schema.ActionPlan:
+        return schema.ActionPlan(
             action=action.verb,
-            command="",
+            command=format_action(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
             effects=[],
             warnings=[],
             refusal=None,
             level=level,
         )
-        steps = [
-            Action(
-                verb=step.verb.value,
-                node=step.node or None,
-                group=step.group or None,
-                duration_s=min(step.duration_s, schema.MAX_PIN_DURATION_S),  # the clock may have been set back
-            )
-            for step in undo
-        ]
-        return add_commands(plan, action, steps, self._engine.state.config.display_names)
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
         return make_message(code, **_format_args(code, args, self._engine.state.config.display_names))
@@ -389,7 +407,7 @@ class DaemonBackend:
             effects.append(msgspec.convert(fields, schema.PlannedEffect))
         return effects
 
-    def _to_api_plan(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
+    def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> schema.ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
             args = name_groups(plan.refused, plan.refused_args, names)
@@ -398,8 +416,10 @@ class DaemonBackend:
                 why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
                 args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
             return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+        changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
         return replace(
-            self._make_empty_plan(action, plan.undo, level=plan.level),
+            self._make_empty_plan(action, level=plan.level),
+            undo_id=encode_record(UndoRecord(changes)) if changes else "",
             effects=self._to_api_effects(plan.steps, names),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )

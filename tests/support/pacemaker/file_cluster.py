@@ -218,6 +218,7 @@ class SteppedCluster(CibFile):
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(directory, monkeypatch)
+        self.undo_id = ""  # of the last action that was executed
         for name in ("POLL_INTERVAL_S", "REACTION_TIME_S"):
             monkeypatch.setattr(backend, name, 0.0)
 
@@ -242,6 +243,7 @@ class SteppedCluster(CibFile):
             server = await backend.PacemakerBackend.create()
             response = await server.execute_action(action, ActorInfo())
             assert response.accepted, response.plan.refusal
+            self.undo_id = response.plan.undo_id
             if interference:
                 self.run(interference)
             self.transition()
