@@ -15,12 +15,15 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.cluster.common_faults import read_view
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster, until
 from tests.support.paths import ROOT
@@ -70,8 +73,8 @@ def relaunch(*options: str) -> str:
 
 INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show what they report for each fault.
 
-- **First message** is the first message in `hbctl status` and on the TUI's alarm line. If the cell begins with another
-  command, it is that command's output. A dash means that there is no message.
+- **First message** is the title of the worst [incident](tui.md#incidents) in `hbctl status` and the TUI, followed by its
+  first detail. If the cell begins with another command, it is that command's output. A dash means that there is no message.
 - **`hbctl doctor`** is its first finding, with the suggested fix.
 
 Each fault was injected into a two-node cluster with a web server by `python -m tests.tools.fault_catalog`, which
@@ -276,22 +279,22 @@ def read_first_message(cluster: Cluster, fault: Fault) -> str:
         lines = [line for line in text.splitlines() if "note: " not in line]
         return next((line for line in lines if re.search(fault.cause, line)), lines[0] if lines else "-")
     try:
-        return extract_status_message(cluster.status(fault.observer))
+        return extract_status_message(*read_view(cluster, fault.observer))
     except (OSError, ConnectionError):
         text = run_shell(cluster, fault.observer, "hbctl status").strip()
         return text if text.startswith("hbctl: ") else "-"  # the daemon has just come back
 
 
-def extract_status_message(status: dict[str, Any]) -> str:
-    """Return the most prominent message of a status.
-
-    This is the first alarm, which the TUI shows on its alarm line, or else the first reason for a group's or node's
-    state.
-    """
-    messages = [alarm["text"] for alarm in status["alarms"]]
-    messages += [reason["text"] for group in status["groups"] for reason in group["reasons"]]
-    messages += [reason["text"] for node in status["nodes"] for reason in node["reasons"]]
-    return str(messages[0]) if messages else "-"
+def extract_status_message(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
+    """Return the worst unresolved incident with its first detail, or else the first reason for a state."""
+    messages = [
+        ". ".join([incident.title.text, *(detail.text for detail in incident.details[:1])])
+        for incident in list_incidents(status, events)
+        if incident.state != "ok"
+    ]
+    messages += [reason.text for group in status.groups for reason in group.reasons]
+    messages += [reason.text for node in status.nodes for reason in node.reasons]
+    return messages[0] if messages else "-"
 
 
 def run_step(cluster: Cluster, node: str, line: str) -> None:
