@@ -32,7 +32,6 @@ from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
 from screens.footer import Footer
 
-MIN_TOAST_S = 3.0
 TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
 
 
@@ -114,6 +113,8 @@ class Dashboard(Screen[None]):
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
+        for rack in self.query("ToastRack"):
+            self.move_child(rack, after=self.body)
         self.tab.activate()
         self.call_after_refresh(self.paint)
 
@@ -192,7 +193,6 @@ class Dashboard(Screen[None]):
             self._painted_stale = self.model.stale
             self.paint_header()
             self.demo_bar.paint()
-            self.set_class(not self.demo_bar.display, "-no-demo")
             self.view.paint()
             self.footer.paint()
 
@@ -277,7 +277,7 @@ class Dashboard(Screen[None]):
         return (" ", "text"), (format_message("tui-waiting", target=target), "muted")
 
     def _announce_new_incidents(self, entries: Sequence[IncidentEntry]) -> None:
-        """Ring the bell for an incident that appears or becomes critical, and remove toasts that may hide it.
+        """Ring the bell for an incident that appears or becomes critical while the user is watching.
 
         The app rings for split brain.
         """
@@ -288,13 +288,4 @@ class Dashboard(Screen[None]):
         current |= {(incident.key, incident.state) for incident in alarming if incident.state == "critical"}
         if self._known_incidents is not None and current - self._known_incidents:
             self.app.bell()
-            self._remove_toasts()
         self._known_incidents = current if self.model.status is not None else None
-
-    def _remove_toasts(self) -> None:
-        """Remove the toasts once the newest could be read. It may report the very command that caused the alarm."""
-        newest = max((toast.raised_at for toast in self.app._notifications), default=0.0)
-        if 0 < (remaining_s := newest + MIN_TOAST_S - time.time()) <= MIN_TOAST_S:
-            self.set_timer(remaining_s, self._remove_toasts)
-        else:
-            self.app.clear_notifications()

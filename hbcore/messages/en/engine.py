@@ -11,8 +11,7 @@ MESSAGES: dict[str, str] = {
     "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "system firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
-    "peer-not-seen-quorum": "{node} has not been seen since startup",
-    "peer-not-seen": "{node} has not been seen since startup, so its groups will be taken over",
+    "peer-not-seen": "{node} has not been seen since startup",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
     "peer-restarted": "{node} restarted",
@@ -56,8 +55,7 @@ MESSAGES: dict[str, str] = {
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
     "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
     "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
-    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs. If this recurs, "
-    "set a slower `profile` (vm or wan) in hbcore.yaml",
+    "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs",
     "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
     "blocked the virtual IPs; removing them",
     "found-shut": "{group}: found running on {node} at startup; its virtual IPs stay blocked until the peer joins or "
@@ -236,7 +234,7 @@ MESSAGES: dict[str, str] = {
     "why-failback": "preferred node {preferred_node} is back",
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
-    "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
+    "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
     "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
     "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
@@ -470,6 +468,8 @@ MESSAGES: dict[str, str] = {
     "fail to restart: run `hostnamectl set-hostname {node}`",
     "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
     "nodes it cannot vote for or take over an exclusive group. Check the file system of /var/lib/hbcore on {node}",
+    "alarm-disk-full": "the file system of /var/lib/hbcore on {node} is full. The node's state has reserved space, but "
+    "no history is recorded and configuration changes may fail",
     "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
     "there, then run `hbctl system reload`",
     "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "
@@ -501,7 +501,7 @@ MESSAGES: dict[str, str] = {
     "plan-start-if-vip-free": "only if {other} no longer holds the virtual IP",
     "plan-confirm-removed-node": "you confirm that the removed node {node} no longer runs the group",
     "plan-moves-with-other-group": "because another group moves",
-    "by-failback": "fails back once its preferred node has been stable for two deadtimes",
+    "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "
