@@ -34,7 +34,7 @@ from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from screens.actions import demo as demo_actions
-from screens.actions import drbd, edit_group, group, history, incident, membership, node, resource, session, setup
+from screens.actions import drbd, edit_group, group, history, membership, node, resource, session, setup
 from screens.actions import filter as filter_actions
 from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard

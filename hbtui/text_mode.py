@@ -15,7 +15,15 @@ from functools import partial
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.client.public import ApiClient, ControlError, Incident, evaluate_health, fetch_cluster_view, fetch_incidents, query_node
+from hbcore.api.client.public import (
+    ApiClient,
+    ControlError,
+    Incident,
+    evaluate_health,
+    fetch_cluster_view,
+    fetch_incidents,
+    query_node,
+)
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _

@@ -27,7 +27,7 @@ from hbcore.api.client.public import (
     list_incidents,
     list_recovery_options,
 )
-from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, GroupStatus
+from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, GroupStatus
 from hbtui.data.store import StatusSource, StatusStore
 
 

@@ -7,14 +7,14 @@ use is bounded. Callers pass in the time, in monotonic seconds.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from math import inf
 from typing import Literal
 
 from msgspec import Struct, field
 
 from hbcore.api.client.public import PeerStatus, merge_statuses
-from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
+from hbcore.api.schema import BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
 from hbtui.data.outage_tracker import OutageTracker
 

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from hbcore.api.client.public import evaluate_health
-from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
-from hbcore.messages.i18n import _
 from hbtui.data.node_views import IncidentList
 from hbtui.data.store import StatusSource
-from hbtui.views import formatting, header
-from hbtui.views.rows import Column, Row, ViewContext, cell, join_messages
+from hbtui.views import header
+from hbtui.views.rows import Column, Row, ViewContext, cell
 
 COLUMNS = (Column("CLUSTER", 14), Column("HEALTH", 9), Column("NODES", 6), Column("GROUPS", 6), Column("SUMMARY", 0))
 

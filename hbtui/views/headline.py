@@ -18,7 +18,6 @@ from hbtui.views.wrap import wrap_runs
 
 EXPLANATION_MIN_HEIGHT = 24  # a lower terminal shows only the title
 MAX_WRAPPED_LINES = 3  # for the impact, and for the next action; the alarms page has the rest
-INDENT = "   "
 # These are part of every start and move. Their explanation would shift the rows below for a moment.
 _PASSING_KINDS = ("group-pending", "node-joining", "unverified")
 _PLANNED_GAP_S = 3.0  # between the stop and the start of a move, no node runs the group
@@ -102,7 +101,7 @@ def render_explanation(
 
 
 def _wrap_labeled(label_code: str, text: str, glyphs: Glyphs, width: int) -> list[Cell]:
-    lines = wrap_runs(((f"{INDENT}{format_message(label_code)} ", "muted"), (text, "text")), max(20, width - 1))
+    lines = wrap_runs(((f" {format_message(label_code)} ", "muted"), (text, "text")), max(20, width - 1))
     if len(lines) > MAX_WRAPPED_LINES:
         del lines[MAX_WRAPPED_LINES:]
         lines[-1] = (*lines[-1], (glyphs.ellipsis, "text"))

@@ -16,7 +16,6 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError, parse_target
 from hbcore.messages import format_message
 from hbtui import settings
-from hbtui.data.store import StatusSource
 from hbtui.state.feed import StatusFeed
 from hbtui.state.model import AppModel
 from hbtui.views import clusters

@@ -73,8 +73,9 @@ def relaunch(*options: str) -> str:
 
 INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show what they report for each fault.
 
-- **First message** is the title of the worst [incident](tui.md#incidents) in `hbctl status` and the TUI, followed by its
-  first detail. If the cell begins with another command, it is that command's output. A dash means that there is no message.
+- **First message** is the title of the worst [incident](tui.md#incidents) in `hbctl status` and the TUI, followed by
+  its first detail. If the cell begins with another command, it is that command's output. A dash means that there is
+  no message.
 - **`hbctl doctor`** is its first finding, with the suggested fix.
 
 Each fault was injected into a two-node cluster with a web server by `python -m tests.tools.fault_catalog`, which
