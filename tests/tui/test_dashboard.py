@@ -20,6 +20,7 @@ from textual.color import Color
 from hbcore.api.schema import ActorInfo, Alarm, OperationOutput, OutputParams
 from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
+from screens.dialogs.confirm import ConfirmDialog
 from screens.pages.alarms import AlarmsPage
 from screens.pages.detail import DetailPage
 from screens.tabs.events import EventsTab
@@ -70,12 +71,11 @@ async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
         styles = {segment.style for strip in tui.app.screen._compositor.render_strips() for segment in strip}
         amber = Color.parse(tui.app.theme_variables["warning"]).rich_color
         assert amber not in {style.color for style in styles if style is not None}
-        first_row = find_line(tui, "✔ node1")
         tui.cluster.current_status = lose_first_node(status)
         tui.cluster.publish()
-        await tui.shows("CRITICAL", "node1 is unreachable", "BLOCKED", "until node1 is fenced")  # the failover line
+        await tui.shows("CRITICAL", "node1 lost contact", "BLOCKED", "until node1 is fenced")  # the failover line
         await tui.until(lambda: list_rows(tui) == names)
-        assert find_line(tui, "✖ node1  ") == first_row, "the alarm must not move the rows"
+        assert tui.app.view.selection == "node:node1"
         assert "└" in tui.text, "a blocked group is expanded, as far as there is room"
 
 
@@ -153,14 +153,27 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         maintenance = Alarm(code="maintenance-running", text="as an alarm", since=time.time(), subject=WEB)
         tui.cluster.set_group(WEB, state="maintenance", maintenance="on")
         tui.cluster.update_status(alarms=[maintenance])
-        await tui.until(lambda: len(tui.app.model.list_alarms()) == 1 and "web" in tui.lines[2])
+        await tui.until(lambda: bool(tui.app.model.incidents.entries) and "web" in tui.lines[2])
         tui.app.repaint()
         await tui.pilot.pause()
         assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
         tui.cluster.update_status(alarms=[maintenance, *lose_first_node(shop_status()).alarms])
-        await tui.shows("node1 is unreachable")
+        await tui.shows("node1 lost contact")
         tui.app.repaint()
-        assert len(bells) == 1 and "web" in tui.lines[3]
+        assert len(bells) == 1 and "web" in tui.lines[find_line(tui, "Overrides")]
+
+
+async def test_headline_explains_the_worst_incident_and_offers_its_next_action() -> None:
+    async with running_tui(NARROW, lose_first_node(shop_status())) as tui:
+        await tui.until(lambda: bool(tui.app.model.incidents.entries))
+        incident = tui.app.model.incidents.entries[0].incident
+        await tui.shows(incident.title.text)
+        text = " ".join(tui.text.split())
+        assert incident.impact.text in text and incident.action.text.text in text
+        await tui.press("f")
+        await tui.until(lambda: isinstance(tui.app.screen, ConfirmDialog))
+        assert isinstance(tui.app.screen, ConfirmDialog) and tui.app.screen.operation.command == incident.action.action
+        assert not tui.cluster.actions
 
 
 async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_toast() -> None:

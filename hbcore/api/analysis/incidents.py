@@ -602,7 +602,8 @@ class _Narrator:
         if len(affected := affected or {outage.group for outage in outages}) == 1:
             group = self._cluster.groups[affected.pop()]
             if group.state == "started" and group.node:
-                parts.append(coded("impact-runs-on", node=group.node))
+                is_restart = any(item.source == item.destination == group.node for item in outages)
+                parts.append(coded("impact-restarted" if is_restart else "impact-runs-on", node=group.node))
             elif group.reasons and story.kind in ("group-down", "node-lost", "node-fenced"):
                 parts.append(group.reasons[0].coded)
         elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):

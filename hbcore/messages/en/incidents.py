@@ -106,6 +106,7 @@ MESSAGES: dict[str, str] = {
     "effect-was-down-many": "{count} groups were down, one for {downtime}",
     # Impact
     "impact-serving": "all groups are running",
+    "impact-restarted": "it was restarted on {node}",
     "impact-runs-on": "it now runs on {node}",
     "impact-no-standby": "no further failover is possible now",
     "impact-redundancy": "redundancy is reduced",

@@ -11,15 +11,16 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from rich.cells import cell_len
 
+from hbcore.api.analysis.incidents import MAX_TITLE_CELLS
 from hbcore.api.analysis.summary import count_links
-from hbcore.api.client.public import format_applying
+from hbcore.api.client.public import format_applying, list_incidents
 from hbcore.api.schema import CheckStatus, ClusterEvent, ClusterStatus, ConfigProgress, GroupStatus, PlannedEffect
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
-from hbtui.data.node_views import AlarmEntry
+from hbtui.data.node_views import IncidentEntry
 from hbtui.data.store import StatusSource
 from hbtui.state.operation import is_effect_done
-from hbtui.views import detail, events, formatting, header, overview
+from hbtui.views import detail, events, formatting, header, headline, overview
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
 from hbtui.views.rows import Cell, Row, ViewContext
 from hbtui.views.sparkline import render_sparkline, scale_step
@@ -338,36 +339,15 @@ def test_unicast_link_counts_once_on_every_node() -> None:
     assert {count_links(status, node) for node in status.nodes} == {(1, 1)}
 
 
-def render_alarm_line(status: ClusterStatus, entries: list[AlarmEntry], width: int = 80, age_s: float = 0.0) -> str:
-    source = StatusSource("x", phase="live", status=status)
-    return join(header.render_alarm_line(source, entries, "!", UNICODE, age_s, width))
-
-
-@pytest.mark.parametrize("width", range(50, 130, 7))
-def test_alarm_line_shows_the_worst_alarm_in_whole_words_and_counts_the_rest(width: int) -> None:
+@pytest.mark.parametrize("width", [40, 80, 120])
+def test_headline_has_the_longest_title_uncut_in_80_columns_and_counts_the_rest(width: int) -> None:
     status = lose_first_node(shop_status())
-    worst = status.alarms[0]
-    warning = msgspec.structs.replace(worst, text="quiet", severity="warning")
-    entries = [AlarmEntry(alarm, None, False) for alarm in (worst, warning, warning)]
-    line = render_alarm_line(status, entries, width=width)
-    shown, ellipsis, _ = line[3:].partition("  ")[0].partition("…")
-    assert worst.text.startswith(shown) and bool(ellipsis) == (shown != worst.text)
-    assert not worst.text[len(shown) : len(shown) + 1].isalnum()
-    assert cell_len(line) == width and "+2" in line and line.endswith("! Details ")
-
-
-def test_alarm_line_names_another_node_that_alone_reports_the_alarm() -> None:
-    status = lose_first_node(shop_status())
-    assert "node3" in render_alarm_line(status, [AlarmEntry(status.alarms[0], None, False, ("node3",))])
-    assert "node3" not in render_alarm_line(status, [AlarmEntry(status.alarms[0], None, False, ("node2", "node3"))])
-
-
-def test_alarm_line_explains_a_verdict_that_no_alarm_does() -> None:
-    status = shop_status()
-    assert render_alarm_line(status, []) == ""
-    assert render_alarm_line(status, [], age_s=5.0).strip(), "stale data"
-    nodes = [*status.nodes[:2], msgspec.structs.replace(status.nodes[2], state="standby")]
-    assert "node3" in render_alarm_line(msgspec.structs.replace(status, nodes=nodes), [])
+    worst = list_incidents(status)[0]
+    title = msgspec.structs.replace(worst.title, text="x" * MAX_TITLE_CELLS)
+    entries = [IncidentEntry(msgspec.structs.replace(worst, title=title))] * 12
+    line = join(headline.render_title(entries, "!", UNICODE, status.at, width))
+    assert cell_len(line) == width and "+11" in line and "! " in line
+    assert (title.text in line) == (width >= 80)
 
 
 # -- plan progress -----------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.schema import Alarm, ClusterStatus, Quorum
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
 from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
@@ -101,7 +102,7 @@ def status_with_peer(state: str) -> ClusterStatus:
 def test_plugin_output_leads_with_the_worst_problem(
     now: ClusterStatus, age: float | None, state: int, word: str
 ) -> None:
-    result = build_result(now, age)
+    result = build_result(now, list_incidents(now), age)
     output = format_plugin_output(result)
     assert result.state == state and word in output
     text, _, perfdata = output.partition(" | ")

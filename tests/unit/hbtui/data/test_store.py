@@ -44,7 +44,7 @@ def connect(store: StatusStore, node: str, now: float, lost: str = "", *, quorat
         replace(item, contact="self" if item.name == node else "lost" if item.name == lost else "two-way")
         for item in base.nodes
     ]
-    alarms = [Alarm(code="alarm-lost-node", text=f"{lost} is lost", since=1.0, subject=lost)] if lost else []
+    alarms = [Alarm(code="alarm-lost-node", text=f"{lost} is lost", since=1.0, subject=lost, node=node)] if lost else []
     source = store.add_source(node)
     source.phase, source.discovered = "live", node != "node1"
     store.publish(
@@ -83,19 +83,22 @@ def test_server_is_preferred_to_a_witness() -> None:
     assert store.select_source(100.2) is server
 
 
-def test_alarm_of_several_nodes_is_listed_once_with_its_current_reporters() -> None:
+def test_alarm_of_several_nodes_is_one_incident_with_its_current_reporters() -> None:
+    def list_reporters() -> list[list[str]]:
+        return [[alarm.node for alarm in entry.incident.alarms] for entry in model.incidents.entries]
+
     now = [100.0]
     model = AppModel(clock=lambda: now[0])
     connect(model.store, "node1", 50.0)
     for node in ("node2", "node3"):
         connect(model.store, node, 100.0, "node1")
-    (entry,) = model.list_alarms()
-    assert (entry.alarm.subject, entry.nodes) == ("node1", ("node2", "node3"))
+    assert list_reporters() == [["node2", "node3"]]
+    assert model.incidents is model.incidents, "a repaint must not compute them again"
     now[0] += 2
     connect(model.store, "node2", now[0], "node1")
-    assert [entry.nodes for entry in model.list_alarms()] == [("node2", "node3")]
+    assert list_reporters() == [["node2", "node3"]]
     now[0] += 2  # node3's status is overdue
-    assert [entry.nodes for entry in model.list_alarms()] == [("node2",)]
+    assert list_reporters() == [["node2"]]
 
 
 def test_equal_reports_are_merged_unless_each_node_acted() -> None:
