@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
@@ -27,7 +26,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
+from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
@@ -186,6 +185,8 @@ class EngineState:
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
+        damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
+            it is set only in the copy of the state from which a preview is made.
     """
 
     node_name: str
@@ -212,6 +213,7 @@ class EngineState:
     exclusive_keys: tuple[int, ...] = ()
     former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
+    damped_on_peers: tuple[str, ...] = ()
 
     @property
     def peer(self) -> PeerView:
@@ -282,11 +284,6 @@ class EngineState:
         """
         pinned = self.pinned_node(group.name)
         return sorted(group.definition.prefer, key=lambda node: node != pinned)
-
-    @property
-    def ranked_definitions(self) -> list[GroupDef]:
-        """The definitions of all groups, with `prefer` ordered by `rank_nodes`."""
-        return [replace(group.definition, prefer=tuple(self.rank_nodes(group))) for group in self.groups.values()]
 
     def is_ranked_higher(self, group: Group, node: str) -> bool:
         """True if `node` ranks above this node for the group."""
@@ -627,6 +624,12 @@ class EngineState:
         """
         return pins.is_move_pending(self.overrides, group.name)
 
+    def is_failback_damped(self, group: Group, holder: str) -> bool:
+        """True if `holder` is known to have suspended the group's automatic failback."""
+        if holder == self.node_name:
+            return group.failback.manual
+        return bool(holder) and group.name in self.damped_on_peers
+
     def failback_node(self, group: Group) -> str:
         """Return the node to which the group fails back: the one that it is pinned to, or else its preferred node."""
         return self.rank_nodes(group)[0]
@@ -682,7 +685,7 @@ class EngineState:
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
 
-        A node can hold a group without having started it: `planner.locate_group` returns the holder.
+        A node can hold a group without having started it: `target_placement.locate_group` returns the holder.
         """
         if override := self.maintenance_of(name):  # groups that depend on it must not react to the maintenance
             return override.owner

@@ -86,17 +86,22 @@ def render_title(entries: Sequence[IncidentEntry], key: str, glyphs: Glyphs, now
 def render_explanation(
     incident: Incident, hints: Sequence[tuple[str, str]], status: ClusterStatus, glyphs: Glyphs, width: int
 ) -> list[Cell]:
-    """Return the lines for the impact and the next action. `hints` has the key and label of each action for it."""
+    """Return the lines for the impact and the next action.
+
+    The impact is omitted if the title has all of it. `hints` has the key and label of each action for the incident.
+    """
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     impact = formatting.shorten_node_names(incident.impact.text, short_names)
     advice = formatting.shorten_node_names(incident.action.text.text, short_names)
-    lines = _wrap_labeled("incident-label-impact", impact, glyphs, width)
+    lines = [] if impact in incident.title.text else _wrap_labeled("incident-label-impact", impact, glyphs, width)
     lines += _wrap_labeled("incident-label-next", advice, glyphs, width)
     keys: Cell = tuple(run for key, label in hints for run in ((f" {key}", "key"), (f" {label} ", "text")))
     if not keys:
         return lines
-    if line_width(lines[-1]) + line_width(keys) < width:
-        return [*lines[:-1], justify(lines[-1], keys, width)]
+    for index in reversed(range(len(lines))):
+        if line_width(lines[index]) + line_width(keys) < width:
+            lines[index] = justify(lines[index], keys, width)
+            return lines
     return [*lines, justify((), keys, width)]
 
 

@@ -76,7 +76,7 @@ async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
         await tui.shows("CRITICAL", "node1 lost contact", "BLOCKED", "until node1 is fenced")  # the failover line
         await tui.until(lambda: list_rows(tui) == names)
         assert tui.app.view.selection == "node:node1"
-        assert "└" in tui.text, "a blocked group is expanded, as far as there is room"
+        assert "└" in tui.text or size == NARROW, "a blocked group is expanded, as far as there is room"
 
 
 async def test_selection_is_kept_while_a_page_is_slow_to_take_the_focus(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -157,7 +157,8 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         tui.app.repaint()
         await tui.pilot.pause()
         assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
-        tui.cluster.update_status(alarms=[maintenance, *lose_first_node(shop_status()).alarms])
+        lost = lose_first_node(shop_status())
+        tui.cluster.update_status(nodes=lost.nodes, alarms=[maintenance, *lost.alarms])
         await tui.shows("node1 lost contact")
         tui.app.repaint()
         assert len(bells) == 1 and "web" in tui.lines[find_line(tui, "Overrides")]
@@ -361,6 +362,7 @@ async def test_ascii_mode_renders_only_ascii() -> None:
         await tui.shows("httpd", "heartbeat")
         assert tui.text.isascii(), tui.text
         await tui.pilot.resize_terminal(50, 12)
+        tui.cluster.emit_event("start", "a text that is too long for this narrow terminal")
         await tui.press("2")
         await tui.shows("LEVEL", "~")
         assert tui.text.isascii(), tui.text

@@ -8,8 +8,9 @@ user saw.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import time
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -33,6 +34,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
+from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
@@ -52,6 +54,7 @@ MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP, CommandVerb.CLEAR)
+FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
 ABILITIES = schema.BackendCapabilities(
@@ -97,6 +100,7 @@ class DaemonBackend:
         self._config_worker = config_worker
         self._last_ticket = int(time.time() * 1000)
         self._waiters = 0
+        self._journal = JournalReader()
         self._repetitions: dict[int, Repetition] = {}  # by command ID
 
     @property
@@ -133,6 +137,16 @@ class DaemonBackend:
         ]
         return msgspec.convert(fields, list[schema.OperationOutput])
 
+    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+        state = self._engine.state
+        if params.node not in ("", state.node_name):
+            return await self._peers.fetch_journal(params)
+        resources = [item for group in state.config.groups if group.name == params.group for item in group.resources]
+        resource = next((item for item in resources if item.name == params.resource), None)
+        if resource is None:
+            raise ControlError("journal-no-resource", resource=params.resource, group=params.group)
+        return await self._journal.read(state.node_name, await self._catalog.find_unit(resource), params.after)
+
     async def get_full_status(self) -> ClusterStatus:
         state = self._engine.state
         live = state.live_peers(clock.now_ns())
@@ -168,18 +182,23 @@ class DaemonBackend:
             await self._migration.refresh(action.verb)
             if action.verb != ACKNOWLEDGE and not self._migration.allows(action.verb):
                 return None, replace(self._make_empty_plan(action), refusal=make_message("migration-in-progress"))
-        held = await self._fetch_held_groups() if action.verb in DISPLACING_VERBS else set()
+        held: set[str] = set()
+        if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS):
+            held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         return self._make_plan(action, await self._fetch_peer_failures(action), held)
 
-    async def _fetch_held_groups(self) -> set[str]:
-        """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked."""
+    async def _fetch_held_groups(self, *, is_failback_new: bool) -> set[str]:
+        """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked.
+
+        With `is_failback_new`, a group counts even if it has no node to fail back to at present.
+        """
         state, now_ns = self._engine.state, clock.now_ns()
         live = state.live_peers(now_ns)
         holders = set()
         for name, group in state.groups.items():
             target = state.failback_node(group)
             can_fail_back = target in (state.node_name, *live) and not state.is_standby(target)
-            if can_fail_back and state.config.has_auto_failback(group.definition):
+            if (can_fail_back or is_failback_new) and state.config.has_auto_failback(group.definition):
                 holders |= {state.running_node(name, now_ns)} - {target}
         statuses = await self._peers.fetch_statuses(holders & live) if holders & live else []
         return {
@@ -202,7 +221,7 @@ class DaemonBackend:
         }
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool], held: Container[str] = ()
+        self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = ()
     ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
@@ -211,7 +230,7 @@ class DaemonBackend:
         if isinstance(command, Message):
             return None, replace(self._make_empty_plan(action), refusal=command)
         state, now_ns = self._engine.state, clock.now_ns()
-        plan = planner.pin_in_place(state, self._engine.plan(now_ns, command), now_ns)
+        plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
         plan = planner.revise_cleanup(plan, peer_failures)
         if (repetition := find_repetition(state, plan, now_ns)) is not None:
             explanation = self._make_message(repetition.code, repetition.args)
@@ -293,7 +312,7 @@ class DaemonBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         if isinstance(params, schema.ForecastParams):
             self._config_worker.expect_change()
-            return self._forecast_config(params)
+            return self._forecast_config(params, await self._fetch_held_groups(is_failback_new=False))
         if isinstance(params, schema.RecoveryEventParams):
             self._log_recovery(params)
             return schema.EmptyPayload()
@@ -305,8 +324,9 @@ class DaemonBackend:
         severity = "error" if params.stage == "failed" else "warning"
         self._event_log.write(LogEvent(f"split-brain-{params.stage}", args, severity, about=params.group, actor=actor))
 
-    def _forecast_config(self, params: schema.ForecastParams) -> list[schema.PlannedEffect]:
-        state, now_ns = self._engine.state, clock.now_ns()
+    def _forecast_config(self, params: schema.ForecastParams, held: Iterable[str]) -> list[schema.PlannedEffect]:
+        state = dataclasses.replace(self._engine.state, damped_on_peers=tuple(held))
+        now_ns = clock.now_ns()
         try:
             proposed = msgspec.msgpack.decode(params.groups, type=config_forecast.ProposedGroups)
         except msgspec.DecodeError:
@@ -315,10 +335,8 @@ class DaemonBackend:
             raise ControlError("forecast-mismatch", node=state.node_name)
         state.extend_steady_state(now_ns)
         names = state.config.display_names | {group.name: group.display_name for group in proposed.groups}
-        if params.moves is None:
-            return self._to_api_effects(config_forecast.forecast_local_moves(state, proposed, now_ns), names)
         try:
-            return self._to_api_effects(config_forecast.forecast_change(state, proposed, params.moves, now_ns), names)
+            return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
             raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
 
