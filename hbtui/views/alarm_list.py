@@ -31,7 +31,7 @@ from hbtui.views.headline import get_marker
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since
 
 Lines = list[Cell]
-COLUMNS = (Column("INCIDENT", 0), Column("AGE", 6), Column("ACK", 3))
+COLUMNS = (Column("INCIDENT", 0), Column("AGE", 6))  # 80 columns leave no room for more beside the longest title
 
 
 def build_rows(
@@ -48,7 +48,7 @@ def build_rows(
                 (f"{view.glyphs.collapsed} ", "key"),
                 (formatting.shorten_node_names(option.title, short_names), "strong"),
             )
-            rows.append(Row(key, (title, (), ())))
+            rows.append(Row(key, (title, ())))
         if others:
             rows.append(Row("heading:others", (cell(format_message("tui-other-alarms"), "title"),), is_note=True))
     return [*rows, *others]
@@ -58,12 +58,14 @@ def _build_incident_row(entry: IncidentEntry, status: ClusterStatus, view: ViewC
     incident = entry.incident
     glyph, tone = get_marker(incident, view.glyphs)
     age_s = seconds_since(status, view, incident.since)
+    title = cell(incident.title.text, tone)
+    if entry.acknowledgment is not None:
+        title = (f"{_('ACK')} ", "calm"), (incident.title.text, "text")
     return Row(
         entry.row_key,
         (
-            ((f"{glyph} ", tone), (incident.title.text, "text" if entry.acknowledgment else tone)),
+            ((f"{glyph} ", tone), *title),
             cell("-" if age_s is None else formatting.format_duration(age_s), "muted"),
-            cell(view.glyphs.ok, "calm") if entry.acknowledgment else cell("-", "muted"),
         ),
     )
 

@@ -304,7 +304,8 @@ class _Grouping:
         if not self._status.quorum.quorate or any(not self._get_lost_node(finding) for finding in findings):
             # The other side names the incident after these nodes too, so that only one of them reports its end.
             reachable = [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]
-            self._add_contact_loss(self._get_contact_key(reachable), list(lost_at), findings)
+            absent = [node for node in cluster.nodes if node not in reachable]  # also those that were shut down
+            self._add_contact_loss(self._get_contact_key(reachable), [*lost_at, *absent], findings)
             return
         cohorts: list[list[str]] = []
         for node in sorted(lost_at, key=lost_at.__getitem__):

@@ -121,7 +121,8 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     assert not any((c.directory(node, "log") / "marker").exists() for node in NODES)
     for node in NODES:
         assert [item["disabled"] for item in find_group(c, node, SECOND)["resources"]] == [False, True]
-    assert any("marker" in text for text in json.loads(c.hbctl("node2", "health", "--json").out)["problems"])
+    incidents = json.loads(c.hbctl("node2", "health", "--json").out)["incidents"]
+    assert any("marker" in detail["text"] for incident in incidents for detail in incident["details"])
     assert json.loads(c.hbctl("node2", "resource", "disable", "marker", "--json").out)["changed"] is False
     stops = list_events(c, SECOND).count("group-stopped")
     change("resource", "enable", "marker")

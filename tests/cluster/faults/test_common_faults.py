@@ -16,6 +16,7 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import net_outage_ms, until
 
 TOLERANCE_S = 1.0
+RESOLUTION_S = 0.1  # of a displayed downtime; a service answers just before its start script returns
 QUICK_FAULTS = ("power-loss", "crashed-service")
 CASES = [pytest.param(name, marks=pytest.mark.system if name in QUICK_FAULTS else pytest.mark.slow) for name in FAULTS]
 
@@ -47,7 +48,7 @@ def assert_downtime_matches_client(c: Cluster, outage: Outage, injected_at: floa
     print(f"reported {format_downtime(outage, now)} ({reported_s:.3f}), seen {seen_s:.3f} s")
     assert gap["open"] == (outage.until is None)
     if outage.is_lower_bound:
-        assert reported_s <= seen_s + stalled_s
+        assert reported_s <= seen_s + RESOLUTION_S + stalled_s
     else:
         assert abs(reported_s - seen_s) <= TOLERANCE_S + stalled_s
 

@@ -34,7 +34,7 @@ def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytes
         tmux.shows(HARMLESS)
         tmux.press_until("Escape", lambda screen: "Esc Back" not in screen)
         c.power_off("node1")
-        tmux.shows("node1 is unreachable")
+        tmux.shows("node1 lost contact")
         c.power_on("node1")
         # It is still in standby, so the administrator can check it first.
         tmux.until(lambda screen: bool(re.search(r"node1 +standby +1/1", screen)))
