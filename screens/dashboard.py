@@ -14,6 +14,7 @@ from textual.app import ComposeResult
 from textual.containers import Container
 from textual.screen import Screen
 
+from hbcore.api.client.public import NextAction
 from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -23,10 +24,10 @@ from hbtui.state.history_cursor import render_timeline
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import header, headline
+from hbtui.views.preview import format_title
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
-from screens.actions import incident as incident_actions
 from screens.base import BaseApp, UiAction, View
 from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
@@ -262,8 +263,20 @@ class Dashboard(Screen[None]):
         has_room = self.size.height >= headline.EXPLANATION_MIN_HEIGHT and not self.view.EXPLAINS_INCIDENTS
         if not has_room or not headline.needs_explanation(entry, now):
             return []
-        hints = incident_actions.list_hints(self.app, entry.incident)
+        hints = self._list_hints(entry.incident.action)
         return headline.render_explanation(entry.incident, hints, status, self.model.glyphs, self.size.width)
+
+    def _list_hints(self, step: NextAction) -> list[tuple[str, str]]:
+        """Return the key and the label of each action that takes the next step of an incident."""
+        labels = {}
+        if step.view:
+            views = {"logs": _("Logs"), "events": _("Events"), "links": _("Network"), "fencing": _("Fencing")}
+            labels["incident.inspect"] = views[step.view]
+        if step.action is not None and self.model.read_only_reason() is None:
+            labels["incident.fix"] = format_title(step.action, self.model)
+        elif step.action is None and step.command:
+            labels["incident.fix"] = format_message("tui-incident-copy", command=step.command)
+        return [(key, label) for action_id, label in labels.items() if (key := self._find_action(action_id)[1])]
 
     def _describe_connection(self) -> Cell:
         """Return why there is no status yet."""

@@ -7,14 +7,12 @@ from __future__ import annotations
 
 from hbcore.api.client.public import Incident, NextAction
 from hbcore.messages import format_message
-from hbcore.messages.i18n import _
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import headline
-from hbtui.views.preview import format_title
 from screens.actions.group import open_logs
 from screens.base import BaseApp, UiAction
 
-_TABS = {"events": ("events", "Events"), "links": ("network", "Network"), "fencing": ("fencing", "Fencing")}
+_TAB_IDS = {"events": "events", "links": "network", "fencing": "fencing"}
 
 
 def find_incident(app: BaseApp) -> Incident | None:
@@ -51,7 +49,7 @@ def inspect(app: BaseApp) -> None:
     if step.view == "logs":
         open_logs(app, step.group, step.resource)
     else:
-        app.show_tab(_TABS[step.view][0])
+        app.show_tab(_TAB_IDS[step.view])
 
 
 def fix(app: BaseApp) -> None:
@@ -63,22 +61,9 @@ def fix(app: BaseApp) -> None:
         app.confirm(step.action)
 
 
-def list_hints(app: BaseApp, incident: Incident) -> list[tuple[str, str]]:
-    """Return the key and the label of each action that is available for an incident."""
-    step = incident.action
-    hints = []
-    if step.view:
-        hints.append((INSPECT.format_key(app), _("Logs" if step.view == "logs" else _TABS[step.view][1])))
-    if step.action is not None and app.model.read_only_reason() is None:
-        hints.append((FIX.format_key(app), format_title(step.action, app.model)))
-    elif step.action is None and step.command:
-        hints.append((FIX.format_key(app), format_message("tui-incident-copy", command=step.command)))
-    return [(key, label) for key, label in hints if key]
-
-
-INSPECT = UiAction("incident.inspect", "i", "Inspect incident", inspect,
-                   "Show the logs, events, links or fence devices that explain it", "cluster",
-                   blocker=_find_inspect_blocker)  # fmt: skip
-FIX = UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action, or copy its command",
-               "cluster", blocker=_find_fix_blocker)  # fmt: skip
-ACTIONS = (INSPECT, FIX)
+ACTIONS = (
+    UiAction("incident.inspect", "i", "Inspect incident", inspect,
+             "Show the logs, events, links or fence devices that explain it", "cluster", blocker=_find_inspect_blocker),
+    UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action, or copy its command",
+             "cluster", blocker=_find_fix_blocker),
+)  # fmt: skip

@@ -181,6 +181,7 @@ def _kill_fence_device(c: Cluster) -> None:
         _sh(c, node, f"sed -i '{edit}' /usr/sbin/fence_lab")
     for node in NODES:
         assert c.hbctl(node, "system", "reload").code == 0
+    until(lambda: not any(item.unverified for node in NODES for item in read_view(c, node)[0].nodes), 90, 0.5)
 
 
 def _lose_quorum(c: Cluster) -> None:
