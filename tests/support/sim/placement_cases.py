@@ -165,7 +165,8 @@ class PlacementCase:
         before = self.locate()
         wait_s = max((step.outage_ns / SECOND + 2 for step in plan.steps), default=0)
         if any(group.exclusive and before[group.name] == lost.name for group in self.config.groups):
-            wait_s = max(wait_s, FENCING_S)
+            turns_ns = 0 if self.config.uses_majority else self.config.timing.fence_delay_ns
+            wait_s = max(wait_s, FENCING_S + turns_ns / SECOND)
         lost.power_off()
         self._compare(plan, machine, before, self.settle(wait_s))
         has_fenced = any(entry.code == "fenced" for entry in self.world.log)
