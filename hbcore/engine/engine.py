@@ -23,6 +23,7 @@ from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import clearance, eligibility, fencing, forced_quorum, health, ownership_transfer, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
+from hbcore.engine.policy.target_placement import cache_placement
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import IGNORE_ARP_OVERRIDE, ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.commands import Command, CommandPlan
@@ -358,16 +359,18 @@ class Engine:
         rounds = MAX_EVALUATION_ROUNDS if awake or not self.state.groups else 0
         for _ in range(rounds):
             before = _progress_fingerprint(awake)
-            for group in to_evaluate:
-                controller.evaluate_group(self.state, group, now_ns)
+            with cache_placement(self.state):
+                for group in to_evaluate:
+                    controller.evaluate_group(self.state, group, now_ns)
             self._persist_changes(now_ns, out)
             self._advance_lifecycles(awake, now_ns, out)
             if _progress_fingerprint(awake) == before:
                 break
         cycle_ns = len(self.state.addresses) * SECOND // ROUTINE_PROBES_PER_SECOND if awake else 0
         probes_due = {group.name: self._schedule_probe(group, cycle_ns, now_ns, out) for group in awake}
-        for group in to_evaluate:
-            self._update_idle_deadline(group, now_ns, probes_due[group.name])
+        with cache_placement(self.state):
+            for group in to_evaluate:
+                self._update_idle_deadline(group, now_ns, probes_due[group.name])
 
     def _update_idle_deadline(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
         group.idle_until_ns = idle_groups.idle_until_ns(self.state, group, now_ns, probe_due_ns)

@@ -24,7 +24,7 @@ from hbcore.engine.operator.overrides import (
     OverrideSet,
     decode_maintenance,
 )
-from hbcore.engine.policy.constraints import ConstraintIndex
+from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
@@ -187,6 +187,7 @@ class EngineState:
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
         damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
             it is set only in the copy of the state from which a preview is made.
+        placement_cache: Set only during one pass over the groups, in which related groups share one placement.
     """
 
     node_name: str
@@ -214,6 +215,7 @@ class EngineState:
     former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
     damped_on_peers: tuple[str, ...] = ()
+    placement_cache: PlacementCache | None = None
 
     @property
     def peer(self) -> PeerView:

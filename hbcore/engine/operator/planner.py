@@ -392,7 +392,7 @@ def select_takeover_groups(state: EngineState, command: Command) -> list[Group]:
 
 def _choose_alternative(state: EngineState, group: Group, source: str, now_ns: int) -> str:
     """Return the group's target if it had to leave `source`, or else the best-ranked other node."""
-    target = find_target(state, group, now_ns, Assumptions(evicted={group.name: source}))
+    target = find_target(state, group, now_ns, leaving=source)
     if target not in ("", source):
         return target
     others = [node for node in state.rank_nodes(group) if node != source]

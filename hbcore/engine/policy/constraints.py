@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.model.config import GroupDef
@@ -40,6 +40,13 @@ class NodeOptions(Struct, frozen=True):
     @property
     def can_run(self) -> bool:
         return bool(self.location or self.candidates)
+
+
+class PlacementCache(Struct):
+    """The options from which groups were last placed, and the resulting targets. Both are by group name."""
+
+    options: dict[str, NodeOptions] = field(default_factory=dict)
+    targets: dict[str, str] = field(default_factory=dict)
 
 
 class ConstraintIndex(Struct, frozen=True):

@@ -13,7 +13,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.policy import eligibility, health, target_placement
-from hbcore.engine.policy.target_placement import Assumptions, find_target, stable_for_ns
+from hbcore.engine.policy.target_placement import find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
 
@@ -78,7 +78,7 @@ def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:
     eligible = [node for node in peers if not eligibility.find_blocker(state, node, group, now_ns)]
     if len(eligible) < 2:
         return next(iter(eligible), "")
-    target = find_target(state, group, now_ns, Assumptions(evicted={group.name: state.node_name}))
+    target = find_target(state, group, now_ns, leaving=state.node_name)
     return target if target in eligible else eligible[0]
 
 

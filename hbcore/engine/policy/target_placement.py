@@ -7,6 +7,9 @@ and forecast reports it. It grants no ownership, and does not say when a move ha
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from msgspec import Struct
 
 from hbcore.engine.groups.blockers import (
@@ -19,7 +22,7 @@ from hbcore.engine.groups.blockers import (
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import eligibility, health, replication
-from hbcore.engine.policy.constraints import NodeOptions, assign_nodes
+from hbcore.engine.policy.constraints import NodeOptions, PlacementCache, assign_nodes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode, OwnershipState
@@ -60,20 +63,39 @@ NO_ASSUMPTIONS = Assumptions()
 
 def place_groups(state: EngineState, now_ns: int, assumed: Assumptions = NO_ASSUMPTIONS) -> dict[str, str]:
     """Return the node on which each group belongs, by name; "" if it will not run."""
-    return _place(state, list(state.groups), now_ns, assumed)
+    options = {name: _list_options(state, group, now_ns, assumed) for name, group in state.groups.items()}
+    return assign_nodes([group.configured for group in state.groups.values()], options)
 
 
-def find_target(state: EngineState, group: Group, now_ns: int, assumed: Assumptions = NO_ASSUMPTIONS) -> str:
-    """Return the group's entry in `place_groups`, without placing the groups that cannot affect it."""
+def find_target(state: EngineState, group: Group, now_ns: int, *, leaving: str = "") -> str:
+    """Return the group's entry in `place_groups`, without placing the groups that cannot affect it.
+
+    `leaving` is a node on which the group must not stay.
+    """
+    cache = state.placement_cache or PlacementCache()
+    own = _list_options(state, group, now_ns, Assumptions(evicted={group.name: leaving}))
+    if cache.options.get(group.name) == own and group.name in cache.targets:
+        return cache.targets[group.name]
     scope = state.constraint_index.find_scope(group.name)
-    names = [name for name in state.groups if name in scope] if len(scope) > 1 else [group.name]
-    return _place(state, names, now_ns, assumed)[group.name]
+    groups = [other for name, other in state.groups.items() if name in scope] if len(scope) > 1 else [group]
+    if cache.options.get(group.name, own) != own:
+        cache.targets.clear()
+    cache.options[group.name] = own
+    for other in groups:
+        if other.name not in cache.options:
+            cache.options[other.name] = _list_options(state, other, now_ns, NO_ASSUMPTIONS)
+    cache.targets |= assign_nodes([other.configured for other in groups], cache.options)
+    return cache.targets[group.name]
 
 
-def _place(state: EngineState, names: list[str], now_ns: int, assumed: Assumptions) -> dict[str, str]:
-    groups = [state.groups[name] for name in names]
-    options = {group.name: _list_options(state, group, now_ns, assumed) for group in groups}
-    return assign_nodes([group.configured for group in groups], options)
+@contextmanager
+def cache_placement(state: EngineState) -> Iterator[None]:
+    """Let `find_target` reuse what it has found out about other groups, during one pass over all groups."""
+    state.placement_cache = PlacementCache()
+    try:
+        yield
+    finally:
+        state.placement_cache = None
 
 
 def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
