@@ -20,7 +20,7 @@ ends 40
    27.125  node2  exclusive0 started
    30.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
    30.000  node1  hbcored stalled for 20000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
+   30.000  node1  exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    30.100  *      fault cleared: eth0 on node1 silently drops all frames
    30.194  node1  exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    30.195  node2  node1 joined

@@ -18,7 +18,7 @@ ends 60
     6.400  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP
     6.401  node1  node2 is unreachable (no heartbeat within deadtime)
     8.000  *      eth0 on node2 cannot send
-    8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
+    8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
     8.202  *      node1 stopped serving non-exclusive0
     8.723  node1  non-exclusive0 stopped (lease expired)
     8.783  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)

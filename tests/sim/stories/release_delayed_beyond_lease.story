@@ -26,7 +26,7 @@ ends 60
    15.419  node2  non-exclusive0 started
    20.000  *      eth0 on node2 silently drops all frames
    20.200  *      node2 stopped serving non-exclusive0
-   20.200  node2  non-exclusive0: lease expired on node2 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
+   20.200  node2  non-exclusive0: lease expired on node2 (network down or too slow); removing its virtual IPs
    20.720  node1  node2 is unreachable (no heartbeat within deadtime)
    20.720  node1  non-exclusive0: node1 is preparing to take over
    20.741  node2  node1 is unreachable (no heartbeat within deadtime)

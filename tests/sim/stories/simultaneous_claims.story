@@ -17,7 +17,7 @@ ends 45
    10.401  node1  node2 is unreachable (no heartbeat within deadtime)
    14.000  *      the switch for eth0 fails
    14.200  *      node1 stopped serving non-exclusive0
-   14.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
+   14.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    14.200  node1  non-exclusive0: stopping on node1, which cannot reach any host on the group's network
    14.223  node1  non-exclusive0 stopped (network unreachable)
    17.000  *      fault cleared: the switch for eth0 fails

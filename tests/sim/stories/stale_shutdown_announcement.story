@@ -13,7 +13,7 @@ ends 70
     0.563  node1  non-exclusive0 started
    10.000  *      eth0 on node1 cannot send
    10.200  *      node1 stopped serving non-exclusive0
-   10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set a slower `profile` (vm or wan) in hbcore.yaml
+   10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
    10.413  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
@@ -29,7 +29,7 @@ ends 70
    22.023  *      node2 stopped serving non-exclusive0
    22.024  node1  hbcored was stopped on node2, so its groups can be taken over
    26.000  *      fault cleared: hbcored on node2 is shut down
-   38.000  node2  node1 has not been seen since startup, so its groups will be taken over
+   38.000  node2  node1 has not been seen since startup
    38.545  node2  non-exclusive0: node2 is preparing to take over
    38.745  node2  non-exclusive0: failing over to node2 because node1 is unreachable
    38.748  *      node2 is serving non-exclusive0
