@@ -81,7 +81,7 @@ def status_with_peer(state: str) -> ClusterStatus:
         (status_with_group("failed"), 0.1, CRITICAL, "vip is down"),
         (status_with_group("starting"), 0.1, WARNING, "vip is starting"),
         (status_with_group("unknown"), 0.1, UNKNOWN, "vip may be down"),
-        (status_with_peer("standby"), 0.1, WARNING, "(hbctl online node2.xiaofei.com)"),
+        (status_with_peer("standby"), 0.1, WARNING, "hbctl online node2.xiaofei.com"),
         (status_with_peer("offline"), 0.1, WARNING, "node2 is offline"),
         (status_with_group("stopped", "stopped"), 0.1, OK, "0 of 1"),
         (
