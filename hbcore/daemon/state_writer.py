@@ -39,12 +39,14 @@ class StateWriter:
 
     Attributes:
         error: Why the last write failed; "" if it succeeded.
+        is_full: The disk has no free space. The state may still be written, because its space is reserved.
         latest: The state most recently passed to `save`, whether or not it has been written.
         probed: At least one write has finished, successfully or not.
     """
 
     def __init__(self, directory: Path, incarnation: int, log: LogCallback) -> None:
         self.error = ""
+        self.is_full = False
         self.latest: StoredState | None = None
         self.probed = False
         self._directory = directory
@@ -111,3 +113,5 @@ class StateWriter:
             self._probe_due = 0.0  # repeat it until it succeeds
             node_state.probe_write(self._directory)
             self._probe_due = time.monotonic() + PROBE_INTERVAL_S
+        disk = os.statvfs(self._directory)
+        self.is_full = disk.f_blocks > 0 and disk.f_bavail == 0  # a file system without a size limit reports no blocks

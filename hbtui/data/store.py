@@ -7,14 +7,14 @@ use is bounded. Callers pass in the time, in monotonic seconds.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from math import inf
 from typing import Literal
 
 from msgspec import Struct, field
 
 from hbcore.api.client.public import PeerStatus, merge_statuses
-from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
+from hbcore.api.schema import BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.data.latency_history import LatencyHistory
 from hbtui.data.outage_tracker import OutageTracker
 
@@ -125,11 +125,6 @@ class StatusSource(Struct):
     def name(self) -> str:
         """The node's name once it is known, otherwise the target."""
         return self.node or self.target
-
-
-def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
-    """Return the critical alarms followed by the others, each newest first."""
-    return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
 def _may_replace(current: StatusSource, other: StatusSource) -> bool:

@@ -44,9 +44,9 @@ async def test_all_groups_stay_visible_while_they_wait_and_fail_over() -> None:
 
 
 @pytest.mark.system
-async def test_only_the_selected_alarm_is_acknowledged() -> None:
+async def test_only_the_selected_incident_is_acknowledged() -> None:
     status = lose_first_node(shop_status())
-    other = replace(status.alarms[0], code="alarm-disk", subject="node3", text="disk is full", severity="warning")
+    other = replace(status.alarms[0], code="alarm-disk", subject="node3", text="disk is full", node="node3")
     nodes = [*status.nodes[:2], replace(status.nodes[2], alarms=[other])]
     async with running_tui(NARROW, replace(status, nodes=nodes)) as tui:
         if (capabilities := tui.app.model.source.capabilities) is not None:
@@ -54,7 +54,8 @@ async def test_only_the_selected_alarm_is_acknowledged() -> None:
                 capabilities, verbs=[*capabilities.verbs, "acknowledge"]
             )
         await tui.press("!")
-        await tui.click("disk is full")
+        await tui.click("node3 cannot write")
+        await tui.shows("disk is full")
         assert any("disk is full" in line and "node3" in line for line in tui.lines), tui.text
         await tui.press("a", "o", "k", "enter")
         await tui.until(lambda: bool(tui.cluster.actions))

@@ -325,7 +325,8 @@ class _Grouping:
         if not self._status.quorum.quorate or any(not self._get_lost_node(finding) for finding in findings):
             # The other side names the incident after these nodes too, so that only one of them reports its end.
             reachable = [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]
-            self._add_contact_loss(self._get_contact_key(reachable), list(lost_at), findings)
+            absent = [node for node in cluster.nodes if node not in reachable]  # also those that were shut down
+            self._add_contact_loss(self._get_contact_key(reachable), [*lost_at, *absent], findings)
             return
         cohorts: list[list[str]] = []
         for node in sorted(lost_at, key=lost_at.__getitem__):
@@ -641,7 +642,8 @@ class _Narrator:
         if len(affected := affected or {outage.group for outage in outages}) == 1:
             group = self._cluster.groups[affected.pop()]
             if group.state == "started" and group.node:
-                parts.append(coded("impact-runs-on", node=group.node))
+                is_restart = any(item.source == item.destination == group.node for item in outages)
+                parts.append(coded("impact-restarted" if is_restart else "impact-runs-on", node=group.node))
             elif group.reasons and group.state != "starting" and story.kind in _UNEXPLAINED_OUTAGE_KINDS:
                 parts.append(group.reasons[0].coded)
         elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):

@@ -113,6 +113,8 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         alarm("alarm-membership-change", state.node_name, nodes=" and ".join(state.config.nodes))
     if inputs.disk_error:
         alarm("alarm-disk", state.node_name, node=state.node_name, error=inputs.disk_error)
+    elif inputs.is_disk_full:
+        alarm("alarm-disk-full", state.node_name, node=state.node_name)
     if inputs.record_error:
         alarm("record-unwritable", state.node_name, error=inputs.record_error)
     if inputs.install_error:

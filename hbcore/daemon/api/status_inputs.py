@@ -43,6 +43,7 @@ class StatusInputs(Struct):
     record_error: str = ""  # RecordStore.error
     disk_error: str = ""
     disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
+    is_disk_full: bool = False  # StateWriter.is_full
     disk_probed: bool = True  # False until the first write to the state disk has finished
     fencing_probed: bool = True  # False while a fence device has no current monitor result
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # by file; None if not current

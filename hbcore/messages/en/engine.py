@@ -472,6 +472,8 @@ MESSAGES: dict[str, str] = {
     "fail to restart: run `hostnamectl set-hostname {node}`",
     "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
     "nodes it cannot vote for or take over an exclusive group. Check the file system of /var/lib/hbcore on {node}",
+    "alarm-disk-full": "the file system of /var/lib/hbcore on {node} is full. The node's state has reserved space, but "
+    "no history is recorded and configuration changes may fail",
     "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
     "there, then run `hbctl system reload`",
     "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "

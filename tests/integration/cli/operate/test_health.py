@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.schema import Alarm, ClusterStatus, Quorum
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
 from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
@@ -77,31 +78,25 @@ def status_with_peer(state: str) -> ClusterStatus:
         (sample_status(), 31.0, UNKNOWN, "out of date"),
         (status_with_alarm("warning"), 0.1, WARNING, "node2 / is lost"),
         (status_with_alarm("critical"), 0.1, CRITICAL, "node2 / is lost"),
-        (status_with_group("failed"), 0.1, CRITICAL, "vip is failed"),
+        (status_with_group("failed"), 0.1, CRITICAL, "vip is down"),
         (status_with_group("starting"), 0.1, WARNING, "vip is starting"),
-        (status_with_group("unknown"), 0.1, UNKNOWN, "vip is unknown"),
-        (status_with_peer("standby"), 0.1, WARNING, "node2.xiaofei.com is in standby"),
-        (status_with_peer("offline"), 0.1, WARNING, "node2.xiaofei.com is offline"),
+        (status_with_group("unknown"), 0.1, UNKNOWN, "vip may be down"),
+        (status_with_peer("standby"), 0.1, WARNING, "hbctl online node2.xiaofei.com"),
+        (status_with_peer("offline"), 0.1, WARNING, "node2 is offline"),
         (status_with_group("stopped", "stopped"), 0.1, OK, "0 of 1"),
-        (
-            replace(status_with_alarm("critical", "why", "vip"), groups=status_with_group("failed").groups),
-            0.1,
-            CRITICAL,
-            "- why |",
-        ),
         (
             replace(status_with_alarm("warning"), groups=status_with_group("failed").groups),
             0.1,
             CRITICAL,
-            "no clients. (and 1 more",
+            "(and 1 more",
         ),
         (replace(sample_status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
     ],
 )
-def test_plugin_output_leads_with_the_worst_problem(
+def test_plugin_output_leads_with_the_worst_incident(
     now: ClusterStatus, age: float | None, state: int, word: str
 ) -> None:
-    result = build_result(now, age)
+    result = build_result(now, list_incidents(now), age)
     output = format_plugin_output(result)
     assert result.state == state and word in output
     text, _, perfdata = output.partition(" | ")
