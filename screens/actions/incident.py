@@ -44,6 +44,11 @@ def _find_fix_blocker(app: BaseApp) -> str | None:
     return None if incident.action.command else format_message("tui-incident-no-command")
 
 
+def _is_listed(app: BaseApp) -> bool:
+    """True if an incident is selected. Otherwise the headline shows the keys."""
+    return app.model.selection.startswith("incident:")
+
+
 def inspect(app: BaseApp) -> None:
     step = _get_next_action(app)
     if step.view == "logs":
@@ -63,7 +68,8 @@ def fix(app: BaseApp) -> None:
 
 ACTIONS = (
     UiAction("incident.inspect", "i", "Inspect incident", inspect,
-             "Show the logs, events, links or fence devices that explain it", "cluster", blocker=_find_inspect_blocker),
+             "Show the logs, events, links or fence devices that explain it", "cluster", footer=4,
+             blocker=_find_inspect_blocker, suggested=_is_listed),
     UiAction("incident.fix", "f", "Next action", fix, "Preview the incident's next action, or copy its command",
-             "cluster", blocker=_find_fix_blocker),
+             "cluster", footer=3, blocker=_find_fix_blocker, suggested=_is_listed),
 )  # fmt: skip

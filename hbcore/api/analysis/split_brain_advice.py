@@ -56,8 +56,10 @@ class RecoveryOption(Struct, frozen=True):
     via_node: str = ""
 
 
-def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradiction]) -> list[ClusterPartition]:
+def find_partitions(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[ClusterPartition]:
     """Split the nodes whose status is known into network partitions, the majority first and then the largest."""
+    involved = {node for item in contradictions if item.kind in SPLIT_KINDS for node in item.nodes}
+    views = [view for view in views if view.node in involved or not _is_outdated(view, views)]
     cut_pairs = {frozenset(item.nodes) for item in contradictions if item.confirmed and item.kind == "cut"}
     by_name = {view.node: view for view in views}
     partitions = []
@@ -75,6 +77,13 @@ def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradi
     return sorted(
         partitions, key=lambda partition: (not partition.has_majority, -len(partition.nodes), partition.nodes)
     )
+
+
+def _is_outdated(view: NodeView, views: Sequence[NodeView]) -> bool:
+    """True for the last status of a node that all others have lost since. It would seem to connect their partitions."""
+    others = [other for other in views if other.node != view.node]
+    claims_contact = any(view.contact.get(other.node) == "two-way" for other in others)
+    return claims_contact and all(other.contact.get(view.node) in ("lost", "left") for other in others)
 
 
 def _has_majority(view: NodeView) -> bool:

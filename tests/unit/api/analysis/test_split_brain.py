@@ -376,3 +376,11 @@ def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
     assert find_acknowledgment(alarm, [msgspec.structs.replace(status, acknowledged=[future_dated])]) is None, (
         "a timestamp from a wrong clock is ignored"
     )
+
+
+def test_last_status_of_a_lost_node_does_not_connect_two_partitions() -> None:
+    client = FakeClient()
+    client.hear(make_status("a", {"b": TWO_WAY, "c": TWO_WAY}, votes=3))
+    client.hear(make_status("b", {"a": LOST, "c": LOST}, votes=1), make_status("c", {"a": LOST, "b": LOST}, votes=1))
+    partitions = find_partitions(list(client.views.values()), client.found)
+    assert [partition.nodes for partition in partitions] == [("b",), ("c",)]
