@@ -5,12 +5,13 @@ If a node's view is unavailable, the page shows the reason and never guesses.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from rich.cells import cell_len
 
 from hbcore.api.client.public import (
     Contradiction,
+    Incident,
     NodeView,
     RecoveryOption,
     find_partitions,
@@ -77,17 +78,24 @@ def render_selected(selected: IncidentEntry | RecoveryOption | None, status: Clu
         lines = [cell(selected.title, "strong"), cell(selected.consequence)]  # the table may have cut the title
         lines += [cell(f"$ {selected.command}", "calm")] if selected.command else []
     elif selected is not None:
-        lines = list(_render_incident(selected, view))
+        lines = [*_render_heading(selected, view), *_render_explanation(selected.incident, view)]
+    return _shorten_names(lines, status)
+
+
+def _shorten_names(lines: Iterable[Cell], status: ClusterStatus) -> Lines:
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
 
 
-def _render_incident(entry: IncidentEntry, view: ViewContext) -> Iterator[Cell]:
+def _render_heading(entry: IncidentEntry, view: ViewContext) -> Iterator[Cell]:
     incident = entry.incident
     since = "" if incident.since is None else format_message("tui-alarm-since", at=format_time(incident.since))
     yield (incident.title.text, "strong"), (f"  {since}", "muted")
     if entry.acknowledgment is not None:
         yield cell(f"{view.glyphs.ok} {format_acknowledgment(entry.acknowledgment)}", "calm")
+
+
+def _render_explanation(incident: Incident, view: ViewContext) -> Iterator[Cell]:
     yield (f"{format_message('incident-label-impact')} ", "muted"), (incident.impact.text, "text")
     yield (f"{format_message('incident-label-next')} ", "muted"), (incident.action.text.text, "text")
     if incident.action.command:
@@ -109,7 +117,12 @@ def render_detail(
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     views, contradictions = node_views.by_node(store), node_views.contradictions
     confirmed = [item for item in contradictions if item.confirmed]
-    lines = render_selected(selected, status, view)
+    explanation: Lines = []
+    if isinstance(selected, IncidentEntry) and selected.is_conflict:  # the nodes' views matter most, so they come first
+        lines = _shorten_names(_render_heading(selected, view), status)
+        explanation = [(), *_shorten_names(_render_explanation(selected.incident, view), status)]
+    else:
+        lines = render_selected(selected, status, view)
     if any(item.kind in ("owners", "cut") for item in confirmed):
         __, advice = recommend_survivor(list(views.values()), contradictions)
         lines.append(cell(formatting.shorten_node_names(advice, short_names), "strong"))
@@ -120,6 +133,7 @@ def render_detail(
         *lines,
         *([()] if lines else []),
         *render_matrix(status, views, errors, contradictions, short_names, view.now),
+        *explanation,
     ]
 
 

@@ -814,7 +814,10 @@ class _Narrator:
         if kind == "ping" and 0 < len(nodes) < sum(not node.witness for node in self._status.nodes):
             kind = "ping-local"
         action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
-        return _Story(kind, _Phrase(f"incident-{kind}", names), cause.impact, action, nodes)
+        impact = cause.impact
+        if lead.code == "split-brain-non-exclusive":
+            impact = "clients"  # such a group has no data to corrupt
+        return _Story(kind, _Phrase(f"incident-{kind}", names), impact, action, nodes)
 
     def _is_recovering(self, failure: ClusterEvent | None) -> bool:
         """True if the group has not run since that failure."""
