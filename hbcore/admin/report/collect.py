@@ -6,15 +6,17 @@ An event that several nodes recorded appears once, and times are converted to th
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.admin.report.timeline import NodeHistory
+from hbcore.api.analysis.clocks import align_clocks
 from hbcore.api.client.public import ApiClient, ControlError, replay_records
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord
 
+MAX_RECENT_EVENTS = 1000  # from memory: the last ones may not be on disk yet, or the disk may be full
 CLOCK_TOLERANCE_S = 2.0  # smaller offsets are ignored
 
 
@@ -54,9 +56,9 @@ async def collect_history(client: ApiClient, status: ClusterStatus, since: float
             records[node.name] = await _fetch_records(client, node.name, since + offset_s, until + offset_s)
         except ControlError as error:
             errors[node.name] = error.text
-    return merge_histories(
-        records, errors, {node: skew_s for node, skew_s in offsets_s.items() if abs(skew_s) > CLOCK_TOLERANCE_S}
-    )
+    offsets_s = {node: skew_s for node, skew_s in offsets_s.items() if abs(skew_s) > CLOCK_TOLERANCE_S}
+    recent = await client.get_events(limit=MAX_RECENT_EVENTS)
+    return merge_histories(status.node, records, recent, errors, offsets_s)
 
 
 async def _fetch_records(client: ApiClient, node: str, since: float, until: float) -> list[HistoryRecord]:
@@ -70,29 +72,28 @@ async def _fetch_records(client: ApiClient, node: str, since: float, until: floa
 
 
 def merge_histories(
-    records: Mapping[str, list[HistoryRecord]], errors: Mapping[str, str], clock_offsets_s: Mapping[str, float]
+    reference: str,
+    records: Mapping[str, list[HistoryRecord]],
+    recent: Sequence[ClusterEvent],
+    errors: Mapping[str, str],
+    clock_offsets_s: Mapping[str, float],
 ) -> ClusterHistory:
-    """Merge the records of each node, subtracting that node's clock offset from their times."""
+    """Merge the records of each node and the `recent` events, with times by the clock of the node `reference`."""
     histories = []
-    events: dict[tuple[str, int, float], ClusterEvent] = {}
+    events = {(event.node, event.id, event.at): event for event in recent}
     for node, node_records in records.items():
         offset_s = clock_offsets_s.get(node, 0.0)
         history = NodeHistory(node, [])
         for record, status in replay_records(node_records):
             if (event := record.event) is not None:
-                events[event.node, event.id, event.at] = replace(
-                    event, at=event.at - clock_offsets_s.get(event.node, 0.0)
-                )
-                if event.code == "daemon-started" and event.node == node:
-                    history.daemon_start_times.append(event.at - offset_s)
+                events[event.node, event.id, event.at] = event
             elif status is not None:
                 history.snapshots.append(
                     (record.at - offset_s, _shift_alarm_times(status, offset_s) if offset_s else status)
                 )
-                if record.booted:
-                    history.boot_times.append(record.at - offset_s)
         histories.append(history)
-    return ClusterHistory(histories, sorted(events.values(), key=lambda event: event.at), errors, clock_offsets_s)
+    aligned = align_clocks(events.values(), reference, clock_offsets_s)
+    return ClusterHistory(histories, sorted(aligned, key=lambda event: event.at), errors, clock_offsets_s)
 
 
 def _shift_alarm_times(status: ClusterStatus, offset_s: float) -> ClusterStatus:

@@ -1,415 +1,259 @@
-"""Build a timeline of faults and service outages from the recorded history of the nodes.
+"""Build a timeline of faults and outages from the recorded history of the nodes.
 
-Related events and alarms are merged into one fault with a start and an end; a consequence of a fault is not reported as
-another one. If the history of a lost node is available, it is used to find out why the node was silent. All functions
-are pure, and all times are Unix seconds.
+The history is replayed: each recorded status is merged with those of the other nodes, and passed to `list_incidents`.
+A fault is the life of one incident, so it reads as it did in the TUI at the time. Its outages come from `find_outages`.
+All functions are pure, and all times are Unix seconds.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
-from typing import Literal
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
-from hbcore.admin.report.pacemaker_events import add_implied_events
-from hbcore.alerts.notifications import DELAY_BY_SEVERITY_S
-from hbcore.api.analysis.alarms import ALARMS, CAUSES
+from hbcore.api.analysis.alarms import get_alarm_kind
+from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident, list_incidents
 from hbcore.api.analysis.outages import Outage, find_outages
-from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, LinkStatus
-from hbcore.messages import format_message
-from hbcore.messages.coded_text import get_argument, remove_subject
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 
-FaultKind = Literal["node", "service", "link", "alarm"]
-
-FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
-CONTACT_LOST_CODES = [code for code, kind in ALARMS.items() if CAUSES[kind.cause].scope == "contact"]
-CONSEQUENCE_CODES = [code for code, kind in ALARMS.items() if kind.follows == "contact"]
-SUPPRESSED_CODES = [
-    code for code, kind in ALARMS.items() if kind.cause in ("config", "membership") and kind.delay_s is None
-]
-NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-failover-target", "group-blocked")  # raised after a failure
-FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
-SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
-STALL_EVENTS = ("stalled", "abandoned", "lease-expired-stall")  # logged by a node after it has stalled
-# Alarms that a node raises as a result of being isolated.
-ISOLATION_ALARMS = (
-    "alarm-ping-unreachable",
-    "alarm-ping-flapping",
-    "alarm-share",
-    "alarm-fence-device",
-    "alarm-fence-redundancy",
-)
-# Alarms that are not faults of their own, because a node, service or link fault covers them.
-SECONDARY_ALARMS = (
-    *SPLIT_BRAIN_CODES,
-    *CONTACT_LOST_CODES,
-    *CONSEQUENCE_CODES,
-    *SUPPRESSED_CODES,
-    *NO_FAILOVER_ALARMS,
-    "alarm-link",
-    "alarm-interface-missing",
-    "alarm-drbd-no-eligible-node",
-    "alarm-drbd-promotion-waits",
-)
-ABSENT_STATES = ("lost", "left", "never")
-CORRELATION_WINDOW_S = 3.0  # nodes detect a partition at different times
-STATUS_LAG_S = 1.5  # a status is recorded up to a second after the event that changed it
+SPLIT_BRAIN_EVENTS = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
+MAX_RECENT_EVENTS = 2000  # for each status, as in the TUI
+MAX_ISOLATED_AGE_S = 30.0  # a node that is out of contact may have gone down since its last recorded status
 
 
 class NodeHistory(Struct, frozen=True):
-    """The recorded history of one node.
-
-    Attributes:
-        node: The node's name.
-        snapshots: Each status with the time from which it applied, in chronological order.
-        boot_times: When the host booted.
-        daemon_start_times: When hbcored started.
-    """
+    """The recorded history of one node. `snapshots` has each status with the time from which it applied, in order."""
 
     node: str
     snapshots: list[tuple[float, ClusterStatus]]
-    boot_times: list[float] = []
-    daemon_start_times: list[float] = []
 
 
 class TimelineFault(Struct):
-    """One fault, with the outages that it caused.
+    """One incident from its beginning to its end, with the outages that it caused.
 
     Attributes:
-        kind: What failed.
-        subject: The node, group or link that failed, or the subject of the alarm.
-        node: The node on which the fault was observed.
-        since: The start of the fault.
+        incident: The incident as it was last described. For a lost node, that is before its return.
         until: Its end, or None if it is ongoing.
-        detail: How it failed. For a node, "off" (no history available), "booted" (the host rebooted), "restarted"
-            (hbcored did), "froze" (it stalled) or "cut" (it lost contact). For a service, "unstartable" (its start
-            failed), "stuck" (its stop failed) or "". For an alarm, its code.
-        reasons: The reasons that the nodes reported.
-        outages: The service outages attributed to the fault.
+        groups: The IDs of the groups that it has concerned at any time.
     """
 
-    kind: FaultKind
-    subject: str
-    node: str
+    incident: Incident
     since: float
     until: float | None = None
-    detail: str = ""
-    reasons: list[str] = field(default_factory=list)
+    groups: list[str] = field(default_factory=list)
     outages: list[Outage] = field(default_factory=list)
 
 
 class FaultTimeline(Struct, frozen=True):
+    """What has happened in a period.
+
+    Attributes:
+        faults: Oldest first.
+        planned_outages: Moves, restarts and stops.
+        other_outages: Unplanned outages for which no incident was recorded.
+        split_brain_events: Evidence that a group ran on two nodes.
+        incidents: The current incidents, worst first.
+    """
+
     faults: list[TimelineFault]
-    planned_outages: list[Outage]  # requested, or not attributable to any fault
-    split_brain_events: list[ClusterEvent]  # evidence that a group ran on two nodes
+    planned_outages: list[Outage]
+    other_outages: list[Outage]
+    split_brain_events: list[ClusterEvent]
+    incidents: list[Incident]
 
 
 def build_timeline(
-    histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], since: float, until: float
+    histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], status: ClusterStatus, since: float, until: float
 ) -> FaultTimeline:
     """Return the faults and outages between `since` and `until`.
 
-    `events` are those of all nodes, in chronological order. Include events from before `since`, so that faults that
-    were already in progress are found.
+    Args:
+        histories: Those of the nodes that answered. The first speaks for its side as long as it can.
+        events: Those of all nodes in chronological order, also from before and after the period.
+        status: The current merged view.
+        since: The beginning of the period.
+        until: Its end.
     """
-    # Events from before the first snapshot are old ones that were reported a second time.
-    history_start = min((history.snapshots[0][0] for history in histories if history.snapshots), default=since)
-    recorded = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
-    events = add_implied_events([status for history in histories for _, status in history.snapshots], events)
-    in_range = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
-    node_faults = _find_node_faults(histories, in_range)
-    alarms = [
-        fault
-        for fault in _find_alarm_faults(histories, since, until)
-        if not _is_caused_by_isolation(fault, node_faults)
-    ]
-    faults = [
-        *node_faults,
-        *_find_service_faults(histories, in_range),
-        *_find_link_faults(histories, in_range),
-        *alarms,
-    ]
-    faults.sort(key=lambda fault: fault.since)
+    times = [event.at for event in events]
+    tracker = _FaultTracker()
+    for view in _replay_views(histories):
+        end = bisect_right(times, view.at)
+        tracker.observe(view.at, list_incidents(view, events[max(0, end - MAX_RECENT_EVENTS) : end]))
+    current = list_incidents(status, events[-MAX_RECENT_EVENTS:])
+    tracker.observe(status.at, current)
+    faults = [fault for fault in tracker.faults if not _is_symptom(fault, tracker.faults)]
     planned: list[Outage] = []
-    statuses = [history.snapshots[-1][1] for history in histories if history.snapshots]
-    for outage in find_outages(recorded, statuses[0]) if statuses else ():
-        if outage.until is None or outage.until >= since:
-            cause = None if outage.is_planned else _find_cause(outage, faults)
-            (planned if cause is None else cause.outages).append(outage)
-    split_brain = [event for event in in_range if event.code in SPLIT_BRAIN_CODES and event.at >= since]
-    return FaultTimeline(
-        [fault for fault in faults if fault.until is None or fault.until >= since], planned, split_brain
-    )
+    unexplained: list[Outage] = []
+    for outage in find_outages(events, status):
+        fault = None if outage.is_planned else _find_cause(outage, faults)
+        if fault is not None:
+            fault.outages.append(outage)
+        elif _overlaps(outage.since, outage.until, since, until):
+            (planned if outage.is_planned else unexplained).append(outage)
+    faults = [item for item in faults if _overlaps(item.since, item.until, since, until) and _is_notable(item)]
+    split_brains = [event for event in events if event.code in SPLIT_BRAIN_EVENTS and since <= event.at <= until]
+    return FaultTimeline(sorted(faults, key=lambda fault: fault.since), planned, unexplained, split_brains, current)
 
 
-def _find_first_time(history: NodeHistory, after: float, predicate: Callable[[ClusterStatus], bool]) -> float | None:
-    """Return the time of the node's first snapshot after `after` that satisfies the predicate, or None."""
-    return next((max(at, after) for at, status in history.snapshots if at > after and predicate(status)), None)
+def _overlaps(start: float, end: float | None, since: float, until: float) -> bool:
+    return start <= until and (end is None or end >= since)
 
 
-def _find_status_at(history: NodeHistory, at: float) -> ClusterStatus | None:
-    return next((status for recorded_at, status in reversed(history.snapshots) if recorded_at <= at), None)
+def _is_symptom(fault: TimelineFault, faults: Sequence[TimelineFault]) -> bool:
+    """True if another fault at the same time explains this one.
 
-
-# -- Nodes -------------------------------------------------------------------------------------------------------------
-
-
-def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> list[TimelineFault]:
-    """Return a fault for each period in which a node was out of contact.
-
-    Both sides of a partition report the other as lost, so concurrent reports are attributed to as few nodes as
-    possible. If only one node's history is available, nothing shows that the nodes which it lost were still up.
+    Heartbeats carry no details, so without the history of its node a group is only known to be down. And the nodes
+    notice a loss of contact one after the other, so it may be attributed wrongly for a moment.
     """
-    witness = histories[0].node if len(histories) == 1 else ""
-    faults: list[TimelineFault] = []
-    losses = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
-    while losses:
-        began_at = losses[0].at
-        already_lost = {earlier.subject for earlier in faults if earlier.until is None or earlier.until > began_at}
-        concurrent = [
-            e for e in losses if e.at - began_at < CORRELATION_WINDOW_S and not already_lost & {e.node, e.subject}
-        ]
-        losses = [event for event in losses if event.at - began_at >= CORRELATION_WINDOW_S]
-        while concurrent:
-            first, mentions = (
-                concurrent[0],
-                Counter(name for event in concurrent for name in (event.node, event.subject)),
-            )
-            if first.node == witness:
-                del mentions[witness]
-            lost_node = max(mentions, key=lambda name: (mentions[name], name == first.subject))
-            related = [event for event in concurrent if lost_node in (event.node, event.subject)]
-            concurrent = [event for event in concurrent if event not in related]
-            observer = related[0].subject if related[0].node == lost_node else related[0].node
-            fault = TimelineFault(
-                "node", lost_node, observer, min(_find_last_heartbeat_time(histories, event) for event in related)
-            )
-            rejoin_times = (
-                e.at
-                for e in events
-                if e.code == "peer-two-way" and e.at > began_at and lost_node in (e.node, e.subject)
-            )
-            fault.until = next(rejoin_times, None)
-            is_brief = fault.until is not None and fault.until - began_at < CORRELATION_WINDOW_S
-            # otherwise it was a normal handshake
-            if not is_brief or any(event.code == "peer-lost" for event in related):
-                faults.append(_classify_node_fault(fault, histories, events))
-    return faults
+    end = fault.until or float("inf")
+    others = (other for other in faults if other is not fault and _overlaps(other.since, other.until, fault.since, end))
+    if fault.incident.is_contact_loss and end - fault.since < SAME_FAULT_S:
+        lasting = (other for other in faults if (other.until or float("inf")) > end >= other.since - SAME_FAULT_S)
+        lost = set(fault.incident.nodes)
+        return any(other.incident.is_contact_loss and not lost.isdisjoint(other.incident.nodes) for other in lasting)
+    if _has_cause(fault.incident):
+        return False
+    return any(_has_cause(other.incident) and not set(fault.groups).isdisjoint(other.groups) for other in others)
 
 
-def _find_last_heartbeat_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float:
-    """Estimate when the last heartbeat arrived from the peer whose loss the event reports."""
-    for history in histories:
-        next_status = next((s for at, s in history.snapshots if history.node == event.node and at > event.at), None)
-        for alarm in next_status.alarms if next_status else []:
-            if alarm.code in CONTACT_LOST_CODES and alarm.subject == event.subject and alarm.since <= event.at:
-                return alarm.since
-    return event.at - (_find_deadtime_s(histories) if event.code == "peer-lost" else 0.0)
-
-
-def _find_deadtime_s(histories: Sequence[NodeHistory]) -> float:
-    values = (
-        setting.value
-        for history in histories
-        for _, s in history.snapshots[:1]
-        for setting in s.settings
-        if setting.option == "deadtime"
-    )
-    number, _, unit = next(values, "0 s").partition(" ")
-    return float(number) / (1000 if unit == "ms" else 1)
-
-
-def _classify_node_fault(
-    fault: TimelineFault, histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]
-) -> TimelineFault:
-    """Determine why a node was lost, store the answer in `fault.detail`, and return `fault`.
-
-    The lost node's own history shows whether it rebooted, restarted hbcored, stalled or was only cut off. If that
-    history is unavailable, the node is presumed to be off.
-    """
-    node_history = next((history for history in histories if history.node == fault.subject), None)
-    end = (fault.until or float("inf")) + STATUS_LAG_S
-    if node_history is None:
-        fault.detail = "off"
-    elif any(fault.since < at < end for at in node_history.boot_times):
-        fault.detail = "booted"
-    elif any(fault.since < at < end for at in node_history.daemon_start_times):
-        fault.detail = "restarted"
-    elif any(
-        event.node == fault.subject and event.code in STALL_EVENTS and fault.since < event.at < end for event in events
-    ):
-        fault.detail = "froze"
-    else:
-        fault.detail = "cut"
-        fault.reasons = _find_link_reasons(
-            histories, fault.since, fault.until, lambda status, link: status.node in (fault.subject, fault.node)
-        )
-    return fault
-
-
-# -- Links -------------------------------------------------------------------------------------------------------------
-
-
-def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
-    """Yield the failures of individual heartbeat links while other links still worked."""
-    recovered_at: dict[str, float | None] = {}
-    for event in events:
-        if event.code != "link-lost" or (
-            event.subject in recovered_at and (recovered_at[event.subject] or event.at) >= event.at
-        ):
-            continue
-        link_name = event.subject
-        ends = [
-            _find_first_time(
-                history,
-                event.at,
-                lambda s: all(link.state == "up" for link in s.links if link.name == link_name),  # noqa: B023
-            )
-            for history in histories
-        ]
-        until = None if None in ends else max((end for end in ends if end is not None), default=None)
-        recovered_at[link_name] = until
-        reasons = _find_link_reasons(
-            histories,
-            event.at,
-            until,
-            lambda status, link: link.name == link_name and _are_all_nodes_present(status),  # noqa: B023
-        )
-        yield TimelineFault("link", link_name, event.node, event.at, until, reasons=reasons)
-
-
-def _find_link_reasons(
-    histories: Sequence[NodeHistory],
-    since: float,
-    until: float | None,
-    predicate: Callable[[ClusterStatus, LinkStatus], bool],
-) -> list[str]:
-    """Return why the matching links were down, according to each node.
-
-    A node needs a few seconds to find the cause, so the reason that it reported for the longest time is used.
-    """
-    durations: dict[tuple[str, str, str], float] = {}
-    for history in histories:
-        for (at, status), (end, _) in pairwise(
-            [*history.snapshots, *((at + 1, last) for at, last in history.snapshots[-1:])]
-        ):
-            if since <= at < (until or float("inf")):
-                for link in status.links:
-                    if (
-                        link.reason
-                        and link.reason != format_message(f"link-is-{link.state}")
-                        and predicate(status, link)
-                    ):
-                        key = history.node, link.name, link.reason
-                        durations[key] = durations.get(key, 0.0) + end - at
-    longest = {(node, link): text for node, link, text in sorted(durations, key=lambda key: durations[key])}
-    reasons = [format_message("report-quote", node=node, text=text) for (node, _), text in sorted(longest.items())]
-    return list(dict.fromkeys(reasons))
-
-
-def _are_all_nodes_present(status: ClusterStatus) -> bool:
-    return not any(node.contact in ABSENT_STATES for node in status.nodes)
-
-
-# -- Services ----------------------------------------------------------------------------------------------------------
-
-
-def _find_service_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
-    """Yield a fault for each failure of a group on a node. It lasts until that node can run the group again."""
-    faults: dict[tuple[str, str], TimelineFault] = {}
-    restarted: set[tuple[str, str]] = set()  # groups that have started on a node since they last failed there
-    for event in events:
-        key = event.subject, event.node
-        if event.code == "group-started":
-            restarted.add(key)
-        elif event.code in FAILURE_EVENTS:
-            if key in restarted and key in faults and faults[key].until is not None:
-                yield faults.pop(key)
-            restarted.discard(key)
-            text = remove_subject(event.text, get_argument(event.coded, "group") or event.subject)
-            fault = faults.setdefault(key, TimelineFault("service", event.subject, event.node, event.at))
-            fault.reasons = list(dict.fromkeys([*fault.reasons, text]))
-            fault.detail = FAILURE_DETAILS.get(event.code, fault.detail)
-            fault.until = _find_recovery_time(histories, event)
-    yield from faults.values()
-
-
-def _find_recovery_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float | None:
-    """Return when all nodes saw the failed node as present and able to run the group again, or None if not yet."""
-    ends: list[float | None] = []
-    for history in histories:
-        initial = _find_status_at(history, event.at + STATUS_LAG_S)
-        if initial is not None and _is_blocked_on_node(initial, event):
-            ends.append(
-                _find_first_time(
-                    history, event.at + STATUS_LAG_S, lambda status: not _is_blocked_on_node(status, event)
-                )
-            )
-    return None if None in ends else max([event.at, *(end for end in ends if end is not None)])
-
-
-def _is_blocked_on_node(status: ClusterStatus, event: ClusterEvent) -> bool:
-    node_absent = any(node.name == event.node and node.contact in ABSENT_STATES for node in status.nodes)
-    return node_absent or any(
-        alarm.code in NO_FAILOVER_ALARMS and alarm.subject == event.subject for alarm in status.alarms
-    )
+def _is_notable(fault: TimelineFault) -> bool:
+    """True unless the incident was routine, such as a start or a standby, or ended before it would cause an alert."""
+    incident = fault.incident
+    if fault.outages or incident.state == "ok" or (incident.kind == "link" and incident.alarms):
+        return True
+    delays_s = (get_alarm_kind(alarm.code).delay_s for alarm in incident.alarms)
+    duration_s = float("inf") if fault.until is None else fault.until - fault.since
+    return any(delay_s is not None and duration_s >= delay_s for delay_s in delays_s)
 
 
 def _find_cause(outage: Outage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
-    """Return the node or service fault that most likely caused an outage, or None if none was in progress.
-
-    A failure of the group itself at the start of the outage is preferred; otherwise the latest fault is chosen.
-    """
-    candidates = [
+    """Return the fault that caused an unplanned outage: the loss of its node, or else the latest one of its group."""
+    began_at = outage.steps[0].at
+    current = [
         fault
         for fault in faults
-        if fault.since <= outage.since + STATUS_LAG_S
-        and (fault.until is None or fault.until >= outage.since)
-        and (fault.kind == "node" or (fault.kind == "service" and fault.subject == outage.group))
+        if _overlaps(fault.since - SAME_FAULT_S, fault.until, outage.since, outage.until or float("inf"))
     ]
-    direct = [
-        fault for fault in candidates if fault.kind == "service" and abs(fault.since - outage.since) < STATUS_LAG_S
-    ]
-    return next(reversed(direct or candidates), None)
+    losses = [fault for fault in current if fault.incident.is_contact_loss and outage.source in fault.incident.nodes]
+    candidates = losses if outage.cause == "node-lost" else []
+    candidates = candidates or [fault for fault in current if outage.group in fault.groups] or losses
+    return min(candidates, key=lambda fault: abs(fault.since - began_at), default=None)
 
 
-# -- Other alarms ------------------------------------------------------------------------------------------------------
+# -- Replaying the history ---------------------------------------------------------------------------------------------
 
 
-def _find_alarm_faults(histories: Sequence[NodeHistory], since: float, until: float) -> Iterator[TimelineFault]:
-    """Yield a fault for each alarm in the period that lasted long enough to trigger a notification.
+def _replay_views(histories: Sequence[NodeHistory]) -> Iterator[ClusterStatus]:
+    """Yield the serving side's merged view after each recorded change."""
+    snapshots = [replace(status, at=at) for history in histories for at, status in history.snapshots]
+    recorded_times = {history.node: [at for at, _ in history.snapshots] for history in histories}
+    latest: dict[str, ClusterStatus] = {}
+    speaker = ""
+    for status in sorted(snapshots, key=lambda status: status.at):
+        now = status.at
+        latest[status.node] = status
+        speaker = speaker or status.node
+        if status.node != speaker and _outranks(status, latest[speaker], recorded_times[speaker]):
+            speaker = status.node
+        if speaker == status.node:
+            speaker = next((node for node in latest if _has_isolated(latest[node], status)), speaker)
+        own = latest[speaker]
+        peers = [
+            PeerStatus(replace(other, at=now), now)
+            for other in latest.values()
+            if other is not own and (_hears(own, other.node) or now - other.at < MAX_ISOLATED_AGE_S)
+        ]
+        yield merge_statuses(replace(own, at=now), peers)
 
-    Alarms that only repeat a node, link or service fault are skipped.
+
+def _hears(status: ClusterStatus, node: str) -> bool:
+    return any(item.name == node and item.contact == "two-way" for item in status.nodes)
+
+
+def _rank_side(status: ClusterStatus) -> tuple[bool, int]:
+    running = (group for group in status.groups if group.state == "started")
+    return status.quorum.quorate, sum(1 for _ in running)
+
+
+def _has_isolated(other: ClusterStatus, status: ClusterStatus) -> bool:
+    """True if `other` is a recent status of a side that has lost the node of `status` and is better placed to serve."""
+    is_recent = status.at - other.at < MAX_ISOLATED_AGE_S
+    is_apart = other is not status and not _hears(other, status.node) and not _hears(status, other.node)
+    return is_recent and is_apart and _rank_side(other) > _rank_side(status)
+
+
+def _outranks(status: ClusterStatus, speaker: ClusterStatus, speaker_times: Sequence[float]) -> bool:
+    """True if the node of a new status should speak for the cluster instead of the present speaker."""
+    if _hears(status, speaker.node):
+        return False
+    if not _hears(speaker, status.node):
+        return _rank_side(status) > _rank_side(speaker)
+    # The speaker has not noticed the loss. If it is alive, it records a status of its own in a moment.
+    following = bisect_right(speaker_times, status.at)
+    is_alive = following < len(speaker_times) and speaker_times[following] - status.at < SAME_FAULT_S
+    return not is_alive
+
+
+class _FaultTracker:
+    """Follows incidents from one view to the next.
+
+    Attributes:
+        faults: One for each time that an incident occurred.
     """
-    candidates: list[tuple[Alarm, TimelineFault]] = []
-    for history in histories:
-        ongoing: dict[tuple[str, str], TimelineFault] = {}
-        for at, status in history.snapshots:
-            active = {
-                (alarm.code, alarm.subject): alarm for alarm in status.alarms if alarm.code not in SECONDARY_ALARMS
-            }
-            for key in ongoing.keys() - active.keys():
-                ongoing.pop(key).until = at
-            for key, alarm in active.items():
-                if key not in ongoing:
-                    ongoing[key] = TimelineFault("alarm", alarm.subject, history.node, alarm.since, detail=alarm.code)
-                    candidates.append((alarm, ongoing[key]))
-                ongoing[key].reasons = [alarm.text]
-    reported: set[str] = set()
-    for alarm, fault in candidates:
-        duration_s = (fault.until or until) - fault.since
-        in_range = fault.since <= until and (fault.until or until) >= since
-        if in_range and duration_s >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.reasons[0] not in reported:
-            reported.add(fault.reasons[0])  # several nodes may raise the same alarm
-            yield fault
+
+    def __init__(self) -> None:
+        self.faults: list[TimelineFault] = []
+        self._latest: dict[str, TimelineFault] = {}  # by key
+
+    def observe(self, at: float, incidents: Sequence[Incident]) -> None:
+        unresolved = {incident.key for incident in incidents if incident.state != "ok"}
+        for incident in incidents:
+            self._update(at, incident)
+        for key, fault in self._latest.items():
+            if fault.until is None and key not in unresolved:
+                fault.until = at
+
+    def _update(self, at: float, incident: Incident) -> None:
+        fault = self._latest.get(incident.key)
+        is_repaired = incident.state == "ok"
+        if is_repaired and incident.since is None:
+            return  # only a count of failures is left
+        since = min(at, incident.since or at)
+        if fault is None or (fault.until is not None and since > fault.until):
+            fault = self._latest[incident.key] = TimelineFault(incident, since)
+            self.faults.append(fault)
+        elif fault.until is not None and not is_repaired:
+            if at - fault.until > SAME_FAULT_S:  # it has come back with an old cause
+                fault = self._latest[incident.key] = TimelineFault(incident, at)
+                self.faults.append(fault)
+            fault.until = None
+        if _tells_more(incident, fault):
+            fault.incident = incident
+        fault.groups = list(dict.fromkeys([*fault.groups, *incident.groups]))
 
 
-def _is_caused_by_isolation(alarm: TimelineFault, node_faults: Sequence[TimelineFault]) -> bool:
-    """True if the alarm is a side effect of a node fault: an isolated node cannot reach other hosts either."""
-    return alarm.detail in ISOLATION_ALARMS and any(
-        fault.since - STATUS_LAG_S <= alarm.since <= (fault.until or float("inf")) + STATUS_LAG_S
-        for fault in node_faults
-    )
+def _tells_more(incident: Incident, fault: TimelineFault) -> bool:
+    """True if a newer description of a fault should replace the earlier one. Its repair must not hide its cause."""
+    earlier = fault.incident
+    if earlier.is_contact_loss and _is_fenced(earlier) != _is_fenced(incident):
+        return _is_fenced(incident)
+    if earlier.is_contact_loss and _is_still_lost(earlier) and not _is_still_lost(incident):
+        return False
+    if incident.state == "ok":
+        return fault.until is None and not earlier.is_contact_loss
+    return _has_cause(incident) or not _has_cause(earlier)
+
+
+def _is_fenced(incident: Incident) -> bool:
+    return any(detail.code in ("fenced", "pcmk-fenced") for detail in incident.details)
+
+
+def _is_still_lost(incident: Incident) -> bool:
+    return any(alarm.subject in incident.nodes and alarm.node not in incident.nodes for alarm in incident.alarms)
+
+
+def _has_cause(incident: Incident) -> bool:
+    return incident.kind not in ("group-pending", "group-down", "node-not-seen")

@@ -211,14 +211,20 @@ def add_measured_downtime(
 
 def format_downtime(outage: Outage, now: float = 0.0) -> str:
     """Return the duration of an outage as "6.1 s", "at least 6.1 s" or "about 6 s". An ongoing one counts to `now`."""
-    seconds = max(0.0, (now if outage.until is None else outage.until) - outage.since)
-    if outage.is_approximate and seconds < 60:
+    return format_total_downtime([outage], now)
+
+
+def format_total_downtime(outages: Sequence[Outage], now: float) -> str:
+    """Like `format_downtime`, for the sum of several outages."""
+    seconds = sum(max(0.0, (now if outage.until is None else outage.until) - outage.since) for outage in outages)
+    is_approximate = any(outage.is_approximate for outage in outages)
+    if is_approximate and seconds < 60:
         duration = coded("downtime-seconds", seconds=max(1, round(seconds)))
     else:
         duration = _format_seconds(seconds)
-    if outage.is_lower_bound:
+    if any(outage.is_lower_bound for outage in outages):
         return coded("downtime-at-least", duration=duration)
-    return coded("downtime-about", duration=duration) if outage.is_approximate else duration
+    return coded("downtime-about", duration=duration) if is_approximate else duration
 
 
 def format_expected_downtime(effect: PlannedEffect) -> str:

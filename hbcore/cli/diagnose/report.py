@@ -16,7 +16,7 @@ import msgspec
 
 from hbcore.admin.report.collect import ClusterHistory, collect_history
 from hbcore.admin.report.timeline import FaultTimeline, TimelineFault, build_timeline
-from hbcore.api.analysis.outages import Outage
+from hbcore.api.analysis.outages import Outage, format_downtime, format_total_downtime
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
@@ -25,16 +25,17 @@ from hbcore.api.schema import ClusterStatus, ReplicaStatus
 from hbcore.cli import render
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, command, option
-from hbcore.cli.operate.status import parse_time_option
+from hbcore.cli.operate.status import fetch_status, parse_time_option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
-from hbcore.messages import CATALOG, format_message
-from hbcore.messages.i18n import first_sentence, is_translating
+from hbcore.messages import format_message
+from hbcore.messages.i18n import is_translating
 from hbcore.messages.short_names import build_short_names, shorten_node_names
 from hbcore.messages.time_format import format_datetime, format_duration, format_time
 from hbcore.redact import redact_secrets
 
 PAGE_WIDTH = 100
 MAX_FAULTS = 12
+MAX_DETAILS = 6  # of each fault in the text report
 PACEMAKER_DOWN_CODES = ("pcmk-stopped", "pcmk-tool-timeout", "pcmk-unreadable")  # its files can still be collected
 MAX_EVENTS = 60  # in the text report; --json has no limit
 OMITTED_EVENT_CODES = (
@@ -61,8 +62,8 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
     since, until = parse_time_option(start, now), parse_time_option(end, now) if end else now
 
     async def collect(client: ApiClient) -> tuple[ClusterStatus, ClusterHistory]:
-        current = await client.get_full_status()
-        return current, await collect_history(client, current, since, until)
+        current = await fetch_status(invocation, client)
+        return current, await collect_history(client, current, since, now)  # a fault may end after `until`
 
     try:
         status, history = invocation.query_api(collect)
@@ -75,14 +76,16 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
         raise ControlError("report-nothing", next(iter(history.errors.values()), ""))
     has_attachments = status.is_pacemaker and (invocation.json or bool(output))
     attachments = _collect_attachments(invocation, since, until) if has_attachments else {}
-    timeline = build_timeline(history.node_histories, history.events, since, until)
+    timeline = build_timeline(history.node_histories, history.events, status, since, until)
     names = build_short_names([node.name for node in status.nodes])
     if invocation.json:
         events = [event for event in history.events if since <= event.at <= until]
         document = {
             "since": since,
             "until": until,
+            "incidents": timeline.incidents,
             "faults": timeline.faults,
+            "other_outages": timeline.other_outages,
             "planned_outages": timeline.planned_outages,
             "split_brains": timeline.split_brain_events,
             "replicas": status.replicas,
@@ -129,7 +132,7 @@ def _mask_secrets(value: Any) -> Any:
     match value:
         case str():
             return redact_secrets(value)
-        case list():
+        case list() | tuple():
             return [_mask_secrets(item) for item in value]
         case dict():
             # A secret is recognized by the words around it, which a message's separate arguments lack.
@@ -144,7 +147,6 @@ def format_report(
     timeline: FaultTimeline, history: ClusterHistory, status: ClusterStatus, since: float, until: float
 ) -> Iterator[str]:
     """Yield the lines of the report, not yet redacted or wrapped. `since` and `until` are Unix seconds."""
-    labels = status.display_names
     yield format_message(
         "report-title",
         cluster=status.cluster,
@@ -162,17 +164,15 @@ def format_report(
         yield format_message("report-older", count=omitted)
     for number, fault in enumerate(timeline.faults[omitted:], omitted + 1):
         yield ""
-        yield f"{number}. {format_time(fault.since)}  {_format_fault_title(fault, labels)}"
-        yield from (f"   {line}" for line in _format_fault_details(fault, status, labels, until))
-    yield from _format_section("report-impact", _format_impact(timeline, status, labels, until))
+        yield f"{number}. {format_time(fault.since)}  {_ensure_full_stop(fault.incident.cause.text)}"
+        yield from (f"   {line}" for line in _format_fault_details(fault, status.at))
+    yield from _format_section("report-impact", _format_impact(timeline, status))
     yield from _format_section("report-current-state", _format_current_state(status))
     yield from _format_section("report-drbd", [line for item in status.replicas for line in _format_replica(item)])
     yield from _format_section(
-        "report-actions", [f"{n}. {line}" for n, line in enumerate(_format_action_items(timeline, status, labels), 1)]
+        "report-actions", [f"{n}. {line}" for n, line in enumerate(_format_action_items(timeline), 1)]
     )
-    yield from _format_section(
-        "report-planned", [_format_outage(outage, labels) for outage in timeline.planned_outages]
-    )
+    yield from _format_section("report-planned", [_format_outage(outage) for outage in timeline.planned_outages])
     yield from _format_section("report-evidence", _format_evidence(history, since, until))
 
 
@@ -185,19 +185,11 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
 
 def _format_verdict(timeline: FaultTimeline, status: ClusterStatus) -> str:
     """Return the headline that states whether the cluster needs attention now."""
-    not_running = [group for group in status.groups if group.target_state == "started" and group.state != "started"]
-    kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving", "maintenance": "maintenance"}
-    for kind in ("down", "unsure", "moving", "maintenance"):
-        if groups := [group.display_name for group in not_running if kinds.get(group.state, "down") == kind]:
-            return format_message(f"report-verdict-{kind}", groups=", ".join(groups))
-    if any(fault.until is None for fault in timeline.faults):
-        return format_message("report-verdict-unresolved")
-    not_online = [node.name for node in status.nodes if node.state != "online"]
-    return (
-        format_message("report-verdict-no-standby", node=", ".join(not_online))
-        if not_online
-        else format_message("report-verdict-ok")
-    )
+    worst = next((incident for incident in timeline.incidents if incident.state != "ok"), None)
+    if worst is not None:
+        return format_message(f"report-verdict-{worst.state}", title=worst.title.text)
+    is_serving = all(group.state == "started" for group in status.groups)
+    return format_message("report-verdict-ok" if is_serving else "report-verdict-stopped")
 
 
 def _format_current_state(status: ClusterStatus) -> list[str]:
@@ -228,64 +220,27 @@ def _format_replica(replica: ReplicaStatus) -> list[str]:
     return [headline, *(f"  {note}" for note in notes)]
 
 
-def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str]) -> Iterator[str]:
-    """Yield the recommended actions, the most urgent first."""
-    for group in status.groups:
-        if group.state == "maintenance":
-            yield from (reason.text for reason in group.reasons)
-        elif group.state != "started" and group.target_state == "started":
-            code = "report-action-unknown" if group.state == "unknown" else "report-action-down"
-            reason = group.reasons[0].text if group.reasons else format_message("report-no-reason")
-            yield format_message(code, group=group.display_name, node=group.node or "-", reason=reason)
-    open_faults = [fault for fault in timeline.faults if fault.until is None]
-    for kind in ("node", "service", "link", "alarm"):
-        for fault in open_faults:
-            if fault.kind == kind:
-                yield _format_advice(fault, status)
-    for node in status.nodes:
-        if node.contact == "left":
-            yield format_message(_choose_code("report-action-left", status), node=node.name)
-        elif node.state == "standby":
-            yield format_message("report-action-standby", node=node.name)
-    for fault in timeline.faults:
-        if fault.until is not None and fault.kind in ("node", "service"):
-            yield _format_follow_up(fault, status)
+def _format_action_items(timeline: FaultTimeline) -> Iterator[str]:
+    """Yield the next action for each current incident, the most urgent first."""
+    for incident in timeline.incidents:
+        action = incident.action
+        code = "report-action-command" if action.command else "report-action"
+        advice = _ensure_full_stop(action.text.text)
+        yield format_message(code, cause=incident.cause.text, advice=advice, command=action.command)
 
 
-def _choose_code(code: str, status: ClusterStatus) -> str:
-    """Return the code of a message's variant for Pacemaker, if it applies and there is one."""
-    return f"pcmk-{code}" if status.is_pacemaker and f"pcmk-{code}" in CATALOG else code
-
-
-def _format_advice(fault: TimelineFault, status: ClusterStatus) -> str:
-    if fault.kind == "alarm":
-        return _ensure_full_stop(fault.reasons[0])
-    code = f"report-action-{fault.kind}" + (f"-{fault.detail}" if fault.detail in ("cut", "stuck") else "")
-    subject = status.display_names.get(fault.subject, fault.subject)
-    return format_message(_choose_code(code, status), subject=subject, node=fault.node)
-
-
-def _format_follow_up(fault: TimelineFault, status: ClusterStatus) -> str:
-    code = f"report-investigate-{fault.detail if fault.kind == 'node' else fault.kind}"
-    subject = status.display_names.get(fault.subject, fault.subject)
-    return format_message(_choose_code(code, status), subject=subject, node=fault.node, at=format_time(fault.since))
-
-
-def _format_impact(
-    timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str], until: float
-) -> list[str]:
+def _format_impact(timeline: FaultTimeline, status: ClusterStatus) -> list[str]:
     """Return each group's downtime due to faults, and whether a split brain may have damaged data."""
-    outages = [item for fault in timeline.faults for item in fault.outages]
+    outages = [*(item for fault in timeline.faults for item in fault.outages), *timeline.other_outages]
+    labels = status.display_names
     lines = []
     for group in dict.fromkeys(item.group for item in outages):
         group_outages = [item for item in outages if item.group == group]
-        seconds = sum((item.until or until) - item.since for item in group_outages)
-        code = "report-downtime-ongoing" if any(item.until is None for item in group_outages) else "report-downtime"
-        lines.append(
-            format_message(
-                code, group=labels.get(group, group), duration=format_duration(seconds), count=len(group_outages)
-            )
-        )
+        lines += [_format_outage(item) for item in group_outages if not item.is_confirmed]
+        if confirmed := [item for item in group_outages if item.is_confirmed]:
+            code = "report-downtime-ongoing" if confirmed[-1].until is None else "report-downtime"
+            duration = format_total_downtime(confirmed, status.at)
+            lines.append(format_message(code, group=confirmed[-1].title, duration=duration))
     lines = lines or ([format_message("report-no-downtime")] if timeline.faults else [])
     # every node reports it, so keep one per group
     split_brains = {event.subject: event for event in timeline.split_brain_events}
@@ -297,48 +252,28 @@ def _format_impact(
     return lines if not is_ruled_out or not timeline.faults else [*lines, format_message("report-no-split-brain")]
 
 
-def _format_fault_title(fault: TimelineFault, labels: Mapping[str, str]) -> str:
-    if fault.kind == "alarm":
-        return _ensure_full_stop(first_sentence(fault.reasons[0]))
-    code = f"report-{fault.kind}" + (f"-{fault.detail}" if fault.detail else "")
-    return format_message(code, subject=labels.get(fault.subject, fault.subject), node=fault.node)
-
-
-def _format_fault_details(
-    fault: TimelineFault, status: ClusterStatus, labels: Mapping[str, str], until: float
-) -> Iterator[str]:
-    suffix = "-service" if fault.kind == "service" else ""
+def _format_fault_details(fault: TimelineFault, now: float) -> Iterator[str]:
     if fault.until is None:
-        yield format_message(f"report-unresolved{suffix}", duration=format_duration(until - fault.since))
-    elif fault.until - fault.since >= 1:
-        yield format_message(
-            f"report-resolved{suffix}", at=format_time(fault.until), duration=format_duration(fault.until - fault.since)
-        )
-    if fault.kind != "alarm":
-        yield from (_ensure_full_stop(text) for text in fault.reasons)
-    outage_code = "report-outage-detected" if fault.kind == "service" else "report-outage"
-    yield from (_format_outage(item, labels, outage_code) for item in fault.outages)
-    node_still_down = fault.kind == "node" and fault.until is None
-    unknown_groups = [
-        item.display_name
-        for item in status.groups
-        if node_still_down and item.state == "unknown" and item.node == fault.subject
-    ]
-    yield from (format_message("report-failover-blocked", group=group, node=fault.subject) for group in unknown_groups)
-    if not fault.outages and not unknown_groups:
+        yield format_message("report-unresolved", duration=format_duration(now - fault.since))
+    elif fault.incident.state != "ok" and fault.until - fault.since >= 1:
+        duration = format_duration(fault.until - fault.since)
+        yield format_message("report-resolved", at=format_time(fault.until), duration=duration)
+    yield from (_ensure_full_stop(detail.text) for detail in fault.incident.details[:MAX_DETAILS])
+    yield from (_format_outage(outage) for outage in fault.outages)
+    if not fault.outages:
         yield format_message("report-harmless")
 
 
-def _format_outage(outage: Outage, labels: Mapping[str, str], code: str = "report-outage") -> str:
-    group = labels.get(outage.group, outage.group)
+def _format_outage(outage: Outage) -> str:
+    code = "report-outage" if outage.destination else "report-outage-ended"
     if outage.until is None:
-        return format_message("report-outage-ongoing", group=group, at=format_time(outage.since))
+        code = "report-outage-ongoing" if outage.is_confirmed else "report-outage-unconfirmed"
     return format_message(
         code,
-        group=group,
+        group=outage.title,
         at=format_time(outage.since),
-        duration=format_duration(outage.until - outage.since),
-        node=outage.destination or "-",
+        duration=format_downtime(outage),
+        node=outage.destination,
     )
 
 

@@ -109,13 +109,6 @@ MESSAGES: dict[str, str] = {
     "pcmk-alerts-written": "{path} was updated on {node}.",
     "pcmk-alert-all-nodes": "--all-nodes is not supported with Pacemaker. For each node, run: hbctl alert test --host "
     "root@NODE",
-    "pcmk-report-action-left": "Start Pacemaker on {node} when maintenance is finished: `systemctl start pacemaker`.",
-    "pcmk-report-action-node": "Check the power and network of {subject}. If it is up, run `systemctl status pacemaker "
-    "corosync` on it, and start them if necessary.",
-    "pcmk-report-investigate-off": "Find out why {subject} was lost at {at}: run `hbctl report --output FILE` on it, "
-    "which includes its logs.",
-    "pcmk-report-investigate-service": "Find out why {subject} failed on {node}: run `hbctl report --output FILE` "
-    "there, which includes Pacemaker's log.",
     "pcmk-report-attachments": "With --output or --json, the report includes the CIB, corosync.conf and this node's "
     "logs.",
     "pcmk-report-no-attachments": "The CIB, corosync.conf and the logs are missing: {reason}",

@@ -107,9 +107,9 @@ def test_power_loss_of_the_first_sender_gives_one_alert_and_one_resolution(site:
     wait_healthy(c)
     # node1 derives its own outage from the fencing history, which is synchronized some time after it rejoins.
     until(lambda: read_faults(c, "node1"), 60, 1.0)
-    for node, detail in (("node2", "off"), ("node1", "booted")):
+    for node, kind in (("node2", "node-fenced"), ("node1", "fenced-and-back")):
         (fault,) = read_faults(c, node)
-        assert (fault["kind"], fault["subject"], fault["detail"]) == ("node", "node1", detail) and fault["until"]
+        assert (fault["incident"]["kind"], fault["incident"]["nodes"]) == (kind, ["node1"]) and fault["until"]
         if node == "node2":
             assert [outage["group"] for outage in fault["outages"] if outage["until"]] == ["website"]
     print(c.hbctl("node2", "report").out)

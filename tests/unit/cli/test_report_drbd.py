@@ -22,5 +22,5 @@ def test_report_has_the_state_and_the_configuration_problems_of_each_replica() -
         config_problems=[Message(code="drbd-unprotected", text="protocol A")],
     )
     status = replace(sample_status(), replicas=[replica])
-    text = "\n".join(format_report(build_timeline([], [], 0, 1), ClusterHistory([], [], {}), status, 0, 1))
+    text = "\n".join(format_report(build_timeline([], [], status, 0, 1), ClusterHistory([], [], {}), status, 0, 1))
     assert all(word in text for word in ("r0", "Outdated", "StandAlone", "protocol A"))

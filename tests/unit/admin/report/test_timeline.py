@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.report.collect import ClusterHistory, collect_history, merge_histories
 from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timeline
+from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
 from hbcore.cli.diagnose.report import format_report
 from hbcore.messages.coded_text import coded
@@ -23,32 +24,34 @@ START, END = 1000.0, 2000.0
 
 
 def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> ClusterEvent:
-    return ClusterEvent(
-        id=int(at * 10), at=at, node=node, code=code, text=coded(code, group=about, node=about, **args), subject=about
-    )
+    text = coded(code, **{"group": about, "node": about if about != GROUP else node, **args})
+    return ClusterEvent(id=int(at * 10), at=at, node=node, code=code, text=text, subject=about)
 
 
-def status_from(by: str, heard: str = "two-way", *alarms: Alarm) -> ClusterStatus:
+def status_from(by: str, heard: str = "two-way", *alarms: Alarm, owner: str = NODE2) -> ClusterStatus:
     """Return the status as node `by` reports it, with `heard` as its contact with the other node."""
-    status = sample_status()
+    status = replace(sample_status(), node=by, at=END, settings=shop_status().settings)
     nodes = [replace(node, contact="self" if node.name == by else heard) for node in status.nodes]
-    return replace(status, node=by, nodes=nodes, alarms=list(alarms), settings=shop_status().settings)
+    group = replace(status.groups[0], node=owner, state="started" if by == owner or heard == "two-way" else "unknown")
+    return replace(status, nodes=nodes, groups=[group], alarms=[replace(alarm, node=by) for alarm in alarms])
 
 
-def lost_alarm(at: float) -> Alarm:
-    return Alarm(code="alarm-lost-node", text="it is lost", since=at, subject=NODE1, severity="critical")
+def alarm(code: str, since: float, subject: str) -> Alarm:
+    return Alarm(code=code, text=code, since=since, subject=subject, severity=ALARMS[code].severity)
 
 
 def build_report(histories: Sequence[NodeHistory], *events: ClusterEvent) -> tuple[FaultTimeline, str]:
-    timeline = build_timeline(histories, events, START, END)
-    return timeline, "\n".join(
-        format_report(timeline, ClusterHistory(list(histories), list(events), {}), status_from(NODE2), START, END)
-    )
+    status = status_from(histories[0].node)
+    timeline = build_timeline(histories, events, status, START, END)
+    history = ClusterHistory(list(histories), list(events), {})
+    return timeline, "\n".join(format_report(timeline, history, status, START, END))
 
 
-NODE_LOSS_EVENTS = (
+PARTITION_EVENTS = (
     event(1100.5, NODE2, "peer-lost", NODE1),
-    event(1100.7, NODE2, "taken-over", peer=NODE1),
+    event(1100.6, NODE2, "fencing", NODE1),
+    event(1100.7, NODE2, "fenced", NODE1),
+    event(1100.8, NODE2, "taken-over", peer=NODE1),
     event(1101, NODE2, "group-started"),
     event(1200, NODE2, "peer-two-way", NODE1),
     event(1201, NODE2, "moving", to=NODE1, why=coded("cause-failback")),
@@ -56,58 +59,64 @@ NODE_LOSS_EVENTS = (
 )
 SURVIVOR_HISTORY = NodeHistory(
     NODE2,
-    [(1000, status_from(NODE2)), (1101, status_from(NODE2, "lost", lost_alarm(1100))), (1200.5, status_from(NODE2))],
+    [
+        (1000, status_from(NODE2, owner=NODE1)),
+        (1101.5, status_from(NODE2, "lost", alarm("alarm-lost-node", 1100, NODE1))),
+        (1200.5, status_from(NODE2)),
+    ],
+)
+FENCED_HISTORY = NodeHistory(
+    NODE1,
+    [
+        (1000.1, status_from(NODE1, owner=NODE1)),
+        (1150, status_from(NODE1, "never", alarm("alarm-node-not-seen", 1140, NODE2))),
+        (1200.4, status_from(NODE1)),
+    ],
 )
 
 
 @pytest.mark.parametrize(
-    ("own", "detail", "sentence"),
-    [
-        (None, "off", "lost power or all network connectivity"),
-        (
-            NodeHistory(NODE1, [], boot_times=[1199], daemon_start_times=[1199]),
-            "booted",
-            f"{NODE1} went down",
-        ),
-        (NodeHistory(NODE1, [], daemon_start_times=[900, 1199]), "restarted", f"hbcored exited on {NODE1}"),
-        (NodeHistory(NODE1, [], boot_times=[900], daemon_start_times=[900]), "cut", "both nodes stayed up"),
-    ],
+    "histories", [[SURVIVOR_HISTORY], [SURVIVOR_HISTORY, FENCED_HISTORY], [FENCED_HISTORY, SURVIVOR_HISTORY]]
 )
-def test_cause_of_node_loss_comes_from_the_lost_nodes_history(
-    own: NodeHistory | None, detail: str, sentence: str
-) -> None:
-    timeline, text = build_report([SURVIVOR_HISTORY, *([own] if own else [])], *NODE_LOSS_EVENTS)
+def test_fenced_node_is_one_fault_as_the_serving_side_saw_it(histories: list[NodeHistory]) -> None:
+    timeline, text = build_report(histories, *PARTITION_EVENTS)
     (fault,) = timeline.faults
-    assert (fault.detail, fault.since, fault.until) == (detail, 1100, 1200) and sentence in text
-    (outage,) = fault.outages
-    assert (outage.since, outage.until) == (1100, 1101), "the outage starts at the last heartbeat"
-    assert [(outage.since, outage.until) for outage in timeline.planned_outages] == [(1201, 1202)], (
-        "the failback is a planned outage"
-    )
+    assert (fault.incident.kind, fault.incident.nodes, fault.since) == ("node-fenced", [NODE1], 1100)
+    assert fault.until == pytest.approx(1200, abs=1) and fault.incident.cause.text in text
+    assert [(outage.since, outage.until) for outage in fault.outages] == [(1100, 1101)]
+    assert [(outage.since, outage.until) for outage in timeline.planned_outages] == [(1201, 1202)]
 
 
-def test_timeline_includes_ongoing_faults_and_omits_earlier_ones() -> None:
-    events = NODE_LOSS_EVENTS[:3]
-    timeline = build_timeline([NodeHistory(NODE2, SURVIVOR_HISTORY.snapshots[:2])], events, 1150, END)
-    assert [fault.subject for fault in timeline.faults] == [NODE1]
-    assert build_timeline([SURVIVOR_HISTORY], NODE_LOSS_EVENTS, 1500, END) == FaultTimeline([], [], [])
+def test_timeline_includes_faults_that_reach_into_the_period_and_omits_earlier_ones() -> None:
+    for since, count in ((1150, 1), (1500, 0)):
+        assert len(build_timeline([SURVIVOR_HISTORY], PARTITION_EVENTS, status_from(NODE2), since, END).faults) == count
 
 
-def test_node_partitioned_from_two_peers_is_one_fault() -> None:
-    third = "node3.xiaofei.com"
-    pairs = [(third, NODE1), (third, NODE2), (NODE1, third), (NODE2, third)]  # the isolated node reports first
-    events = [event(1100 + number / 10, by, "peer-lost", about) for number, (by, about) in enumerate(pairs)]
-    rejoined = event(1200, NODE1, "peer-two-way", third)
-    (fault,) = build_timeline([], [*events, rejoined], START, END).faults
-    assert (fault.subject, fault.until) == (third, 1200)
+def test_each_restart_in_place_is_a_fault_with_its_outage() -> None:
+    healthy = status_from(NODE2)
+    (group,) = healthy.groups
+    failed = replace(healthy, groups=[replace(group, resources=[replace(r, failcount=1) for r in group.resources])])
+    events = [
+        item
+        for at in (1100, 1300)
+        for item in (
+            event(at, NODE2, "resource-failed", resource="httpd", count="1", detail="stopped"),
+            event(at + 0.2, NODE2, "group-started"),
+        )
+    ]
+    history = NodeHistory(NODE2, [(1000, healthy), (1101, failed), (1200, failed), (1301, failed)])
+    faults = build_report([history], *events)[0].faults
+    assert [(fault.incident.kind, [item.since for item in fault.outages]) for fault in faults] == [
+        ("service-failed", [1100]),
+        ("service-failed", [1300]),
+    ]
 
 
 def test_merge_corrects_clock_offsets_and_drops_duplicate_events() -> None:
     """The clock of node1 is 30 s ahead, and node2 also stored node1's event."""
     failed, started = event(1130, NODE1, "resource-failed"), event(1101, NODE2, "group-started")
-    alarm = Alarm(code="alarm-disk", text="x", since=1130, subject=NODE1)
     node1_records = [
-        HistoryRecord(at=1030, snapshot=status_from(NODE1, "two-way", alarm)),
+        HistoryRecord(at=1030, snapshot=status_from(NODE1, "two-way", alarm("alarm-ping-unreachable", 1130, "ping"))),
         HistoryRecord(at=1130, event=failed),
     ]
     node2_records = [
@@ -115,30 +124,10 @@ def test_merge_corrects_clock_offsets_and_drops_duplicate_events() -> None:
         HistoryRecord(at=1101, event=started),
         HistoryRecord(at=1130, event=failed),
     ]
-    merged = merge_histories({NODE1: node1_records, NODE2: node2_records}, {}, {NODE1: 30.0})
+    merged = merge_histories(NODE2, {NODE1: node1_records, NODE2: node2_records}, [started], {}, {NODE1: 30.0})
     assert [(entry.node, entry.at) for entry in merged.events] == [(NODE1, 1100), (NODE2, 1101)]
     ((at, status),) = merged.node_histories[0].snapshots
     assert (at, status.alarms[0].since) == (1000, 1100)
-
-
-def test_repeated_start_failure_is_one_fault_until_the_group_recovers() -> None:
-    alarm = Alarm(code="why-start-failed-here", text="x", since=1100, subject=GROUP)
-    failed = [event(at, NODE1, "start-failed", resource="httpd", detail=why) for at, why in ((1100, "a"), (1300, "b"))]
-    started = [event(at, NODE2, "group-started") for at in (1101, 1301)]
-    events = sorted([*failed, *started], key=lambda entry: entry.at)
-    (fault,) = build_report(
-        [NodeHistory(NODE1, [(1000, status_from(NODE1)), (1101, status_from(NODE1, "two-way", alarm))])], *events
-    )[0].faults
-    assert (fault.until, len(fault.reasons), len(fault.outages)) == (None, 2, 2)
-    again = [event(1200, NODE1, "group-started"), event(1250, NODE1, "resource-failed")]
-    histories = [
-        NodeHistory(
-            NODE1,
-            [(1000, status_from(NODE1)), (1101, status_from(NODE1, "two-way", alarm)), (1199, status_from(NODE1))],
-        )
-    ]
-    faults = build_report(histories, *events[:2], *again)[0].faults
-    assert [fault.until for fault in faults] == [1199, 1250]
 
 
 def test_split_brain_is_reported_as_possible_data_damage() -> None:
@@ -176,5 +165,7 @@ async def test_clock_offsets_do_not_depend_on_the_client_clock() -> None:
     async def get_history(at: float, node: str) -> Mock:
         return Mock(records=[], next_start=None, now=time.time() + {NODE1: 3600, NODE2: 3700}[node])
 
-    history = await collect_history(Mock(get_history=get_history), status_from(NODE1), START, END)
+    history = await collect_history(
+        Mock(get_history=get_history, get_events=AsyncMock(return_value=[])), status_from(NODE1), START, END
+    )
     assert history.clock_offsets_s == {NODE2: pytest.approx(100, abs=10)}
