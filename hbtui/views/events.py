@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from rich.cells import cell_len
 
-from hbcore.api.client import public as api
+from hbcore.api.client.public import select_related_events
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting
@@ -49,7 +49,7 @@ def get_object_name(status: ClusterStatus, key: str) -> str:
 def select_related(events: Iterable[ClusterEvent], status: ClusterStatus, key: str) -> Iterator[ClusterEvent]:
     """Yield the events that concern the object with this row key."""
     kind, __, name = key.partition(":")
-    return api.select_related(events, status, kind, name.partition("/")[2] if kind == "resource" else name)
+    return select_related_events(events, status, kind, name.partition("/")[2] if kind == "resource" else name)
 
 
 def build_columns(width: int, nodes: Sequence[str]) -> tuple[Column, ...]:

@@ -12,7 +12,7 @@ from hbcore.messages.short_names import build_short_names
 SEVERITIES: tuple[EventSeverity, ...] = get_args(EventSeverity)  # in ascending order
 
 
-def select_related(
+def select_related_events(
     events: Iterable[ClusterEvent], status: ClusterStatus, kind: str, name: str
 ) -> Iterator[ClusterEvent]:
     """Yield the events that have an object as their subject, or name it in their text. A node's include its own.
@@ -46,7 +46,7 @@ def filter_events(events: Iterable[ClusterEvent], status: ClusterStatus, params:
     severities = SEVERITIES[SEVERITIES.index(params.severity) :]
     selected: Iterable[ClusterEvent] = (event for event in events if event.severity in severities)
     if params.group:
-        selected = select_related(selected, status, "group", params.group)
+        selected = select_related_events(selected, status, "group", params.group)
     if params.node:
-        selected = select_related(selected, status, "node", params.node)
+        selected = select_related_events(selected, status, "node", params.node)
     return list(selected)

@@ -5,7 +5,7 @@
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
-from hbcore.api.analysis.event_filter import SEVERITIES, select_related
+from hbcore.api.analysis.event_filter import SEVERITIES, select_related_events
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
 from hbcore.api.analysis.outages import (
@@ -148,6 +148,6 @@ __all__ = [
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",
-    "select_related",
+    "select_related_events",
     "split_parameters",
 ]

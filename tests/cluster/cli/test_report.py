@@ -66,15 +66,21 @@ def assert_in_order(page: str, *parts: str) -> None:
         offset = index + len(part)
 
 
+def list_fault_kinds(pair: Cluster) -> list[str]:
+    faults = json.loads(pair.hbctl("node2", "report", "--json").out)["faults"]
+    return [fault["incident"]["kind"] for fault in faults]
+
+
 @pytest.mark.slow
 @pytest.mark.needs("ip", "nsenter")
 def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: Cluster) -> None:
     assert pair.run("node1", "ip", "link", "set", VETH, "down").code == 0
     wait_event(pair, "node2", "link-lost")
-    until(lambda: "has no carrier" in pair.hbctl("node2", "report").out)
+    until(lambda: "link" in list_fault_kinds(pair))
     assert pair.run("node1", "sh", "-c", "touch /etc/ha.d/full; kill $(cat /run/database.pid)").code == 0
     wait_event(pair, "node1", "start-failed")
     until(lambda: {entry["state"] for entry in pair.status("node2")["groups"]} == {"started"})
+    until(lambda: "start-failed" in list_fault_kinds(pair))
     pair.power_off("node1")
     pair.wait_served(by="node2")
 
@@ -112,7 +118,7 @@ def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: C
     text = pair.hbctl("node1", "report", "--json").out
     assert "wordofsecrecy" not in text
     report = json.loads(text)
-    assert [entry["incident"]["kind"] for entry in report["faults"]] == ["no-carrier", "start-failed", "node-lost"]
+    assert [entry["incident"]["kind"] for entry in report["faults"]] == ["link", "start-failed", "node-lost"]
     event_log = pair.hbctl("node1", "events", "--since", "10m").out
     assert "Disk is full" in event_log, "events from before the reboot must be read from disk"
     assert not report["missing"] and not report["split_brains"]
