@@ -782,6 +782,7 @@ class DaemonLoop:
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
+        self._inputs.is_disk_full = self._disk.is_full
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.fence_results = self._fencer.results
         self._inputs.directors = self._directors.get_cached_statuses()

@@ -122,7 +122,7 @@ def _is_symptom(fault: TimelineFault, faults: Sequence[TimelineFault]) -> bool:
 def _is_notable(fault: TimelineFault) -> bool:
     """True unless the incident was routine, such as a start or a standby, or ended before it would cause an alert."""
     incident = fault.incident
-    if fault.outages or incident.state == "ok" or (incident.kind == "link" and incident.alarms):
+    if fault.outages or incident.state == "ok" or any(alarm.code == "alarm-link" for alarm in incident.alarms):
         return True
     delays_s = (get_alarm_kind(alarm.code).delay_s for alarm in incident.alarms)
     duration_s = float("inf") if fault.until is None else fault.until - fault.since
@@ -209,11 +209,16 @@ class _FaultTracker:
         self._latest: dict[str, TimelineFault] = {}  # by key
 
     def observe(self, at: float, incidents: Sequence[Incident]) -> None:
-        unresolved = {incident.key for incident in incidents if incident.state != "ok"}
+        states = {incident.key: incident.state for incident in incidents}
+        lost = {node for item in incidents if item.is_contact_loss and item.state != "ok" for node in item.nodes}
         for incident in incidents:
             self._update(at, incident)
         for key, fault in self._latest.items():
-            if fault.until is None and key not in unresolved:
+            # While a node is lost, it cannot be seen whether its own faults and those of the links persist.
+            is_hidden = bool(lost) and (key == "links" or not lost.isdisjoint(fault.incident.nodes))
+            if key not in states and is_hidden and not fault.incident.is_contact_loss:
+                continue
+            if fault.until is None and states.get(key, "ok") == "ok":
                 fault.until = at
 
     def _update(self, at: float, incident: Incident) -> None:

@@ -86,6 +86,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("real-server",        "subject", "redundancy",    "real-servers", "lb status"),
     Cause("balancer",           "subject", "clients",       command="lb status"),
     Cause("disk",               "node",    "disk",          "disk"),
+    Cause("disk-full",          "node",    "disk-full",     "disk-full"),
     Cause("disk-lock",          "node",    "redundancy",    command="fence list"),
     Cause("no-carrier",         "links",   "redundancy",    view="links"),
     Cause("link",               "links",   "link",          "link", "link list", view="links"),
@@ -202,6 +203,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-join-refused":           _DUPLICATE_NAME,
     "alarm-forced-quorum":          AlarmKind("forced-quorum", "warning", "host", LATER),
     "alarm-disk":                   AlarmKind("disk", "critical", "", SOON, is_redundancy_only=True),  # has own flags
+    "alarm-disk-full":              AlarmKind("disk-full", "warning", "host", LATER),
     "record-unwritable":            AlarmKind("state-file", "warning", "host", LATER),
     "state-damaged":                AlarmKind("state-file", "warning", "host", LATER),
     "incarnation-damaged":          AlarmKind("state-file", "warning", "host", LATER),

@@ -27,6 +27,7 @@ from hbcore.api.analysis.alarms import (
     IncidentView,
     get_alarm_kind,
 )
+from hbcore.api.analysis.clocks import align_clocks
 from hbcore.api.analysis.health import WORST_FIRST, HealthProblem, HealthState, describe_alarm, find_status_problems
 from hbcore.api.analysis.node_losses import TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages, format_downtime
@@ -114,7 +115,7 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
         status: Normally the merged view. With a single node's status, its peers' alarms lack their details.
         events: The recent events of all nodes, in any order. They supply fencing, failures and downtime.
     """
-    cluster = _Cluster(status, events)
+    cluster = _Cluster(status, align_clocks(events, status.node))
     drafts = _Grouping(cluster).list_drafts()
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
@@ -324,7 +325,8 @@ class _Grouping:
         if not self._status.quorum.quorate or any(not self._get_lost_node(finding) for finding in findings):
             # The other side names the incident after these nodes too, so that only one of them reports its end.
             reachable = [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]
-            self._add_contact_loss(self._get_contact_key(reachable), list(lost_at), findings)
+            absent = [node for node in cluster.nodes if node not in reachable]  # also those that were shut down
+            self._add_contact_loss(self._get_contact_key(reachable), [*lost_at, *absent], findings)
             return
         cohorts: list[list[str]] = []
         for node in sorted(lost_at, key=lost_at.__getitem__):
@@ -534,8 +536,7 @@ class _Narrator:
         else:
             cause, title = self._fit_title(story.cause, effect)
         states = {finding.problem.state for finding in self._findings}
-        times = [*(alarm.since for alarm in self._alarms), *(item.since for item in outages)]
-        times += (event.at for event in story.events)
+        times = [*self._list_times(story), *(item.since for item in outages)]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         return Incident(
             key=self._draft.key,
@@ -588,11 +589,15 @@ class _Narrator:
 
     # -- Impact --------------------------------------------------------------------------------------------------------
 
+    def _list_times(self, story: _Story) -> list[float]:
+        """Return the times of its alarms and events. A node's loss includes alarms about links that failed earlier."""
+        alarms = [alarm for alarm in self._alarms if alarm.subject in self._draft.lost] or self._alarms
+        return [*(alarm.since for alarm in alarms), *(event.at for event in story.events)]
+
     def _select_outages(self, story: _Story) -> list[Outage]:
         """Return the latest outage that the incident has caused for each group."""
         draft = self._draft
-        times = [*(alarm.since for alarm in self._alarms), *(event.at for event in story.events)]
-        began_at = min(times, default=self._status.at) - SAME_FAULT_S
+        began_at = min(self._list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
         groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
         failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in _FAILURE_EVENTS}
         selected: dict[str, Outage] = {}
@@ -640,7 +645,8 @@ class _Narrator:
         if len(affected := affected or {outage.group for outage in outages}) == 1:
             group = self._cluster.groups[affected.pop()]
             if group.state == "started" and group.node:
-                parts.append(coded("impact-runs-on", node=group.node))
+                is_restart = any(item.source == item.destination == group.node for item in outages)
+                parts.append(coded("impact-restarted" if is_restart else "impact-runs-on", node=group.node))
             elif group.reasons and group.state != "starting" and story.kind in _UNEXPLAINED_OUTAGE_KINDS:
                 parts.append(group.reasons[0].coded)
         elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):

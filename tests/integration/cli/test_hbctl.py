@@ -50,7 +50,7 @@ def test_status_shows_cluster_nodes_links_and_groups(served: ServerThread) -> No
 def test_status_json_matches_the_api_status(served: ServerThread) -> None:
     actual = json.loads(served.hbctl("status", "--json").stdout)
     expected = msgspec.to_builtins(served.cluster.current_status)
-    assert {**actual, "at": 0} == {**expected, "at": 0}
+    assert {**actual, "at": 0} == {**expected, "at": 0, "incidents": []}
 
 
 @pytest.mark.parametrize("words", [["--json", "status"], ["status", "--json"]])
