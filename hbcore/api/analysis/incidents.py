@@ -536,8 +536,7 @@ class _Narrator:
         else:
             cause, title = self._fit_title(story.cause, effect)
         states = {finding.problem.state for finding in self._findings}
-        times = [*(alarm.since for alarm in self._alarms), *(item.since for item in outages)]
-        times += (event.at for event in story.events)
+        times = [*self._list_times(story), *(item.since for item in outages)]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         return Incident(
             key=self._draft.key,
@@ -590,11 +589,15 @@ class _Narrator:
 
     # -- Impact --------------------------------------------------------------------------------------------------------
 
+    def _list_times(self, story: _Story) -> list[float]:
+        """Return the times of its alarms and events. A node's loss includes alarms about links that failed earlier."""
+        alarms = [alarm for alarm in self._alarms if alarm.subject in self._draft.lost] or self._alarms
+        return [*(alarm.since for alarm in alarms), *(event.at for event in story.events)]
+
     def _select_outages(self, story: _Story) -> list[Outage]:
         """Return the latest outage that the incident has caused for each group."""
         draft = self._draft
-        times = [*(alarm.since for alarm in self._alarms), *(event.at for event in story.events)]
-        began_at = min(times, default=self._status.at) - SAME_FAULT_S
+        began_at = min(self._list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
         groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
         failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in _FAILURE_EVENTS}
         selected: dict[str, Outage] = {}
