@@ -22,7 +22,7 @@ def test_cluster_list_shows_health_and_can_add_switch_and_delete(
         settings.save(settings.default_path(), ["cluster", "gone"], [str(tmp_path / "none.sock")])
         tmux.shows("HEALTHY", "httpd")
         tmux.press("0")
-        tmux.shows("Clusters", "* web", "HEALTHY", "CRITICAL", "node2 is heard one-way", "gone", "is not running")
+        tmux.shows("Clusters", "* web", "HEALTHY", "CRITICAL", "node2 reports one-way", "gone", "is not running")
         tmux.press("a")
         tmux.shows("NAME alone")
         tmux.press("shop", "Enter")
