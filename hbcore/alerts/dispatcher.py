@@ -142,7 +142,9 @@ class AlertDispatcher:
                 the status has them already.
             config_dir: As in `DeliveryRequest`.
         """
-        self._targets, self._path, self._config_dir = targets, path, config_dir
+        self._targets = targets
+        self._path = path
+        self._config_dir = config_dir
         self._get_status = get_status
         self._get_generation = get_generation
         self._is_standby = is_standby
@@ -203,10 +205,12 @@ class AlertDispatcher:
     # -- Detection -----------------------------------------------------------------------------------------------------
 
     async def _poll_loop(self) -> None:
-        polls, last_generation = 0, -1
+        polls = 0
+        last_generation = -1
         while True:
             await sleep_until_tick(POLL_INTERVAL_S)
-            polls, generation = polls + 1, self._get_generation()
+            polls += 1
+            generation = self._get_generation()
             is_busy = self._events or self._state.incidents or self._peer_alarms.is_active
             if generation != last_generation or is_busy or polls % IDLE_POLL_FACTOR == 0:
                 last_generation = generation
@@ -214,7 +218,8 @@ class AlertDispatcher:
                     self._process_status(self._peer_alarms.add_to(status))
 
     def _process_status(self, status: ClusterStatus) -> None:
-        now, state = time.monotonic(), self._state
+        now = time.monotonic()
+        state = self._state
         taken_over = {event.subject for event in self._drain_events() if self._apply_event(event, status, now)}
         incarnations = {node.name: node.incarnation for node in status.nodes}
         state.manually_fenced = {

@@ -1,8 +1,8 @@
 """Decide when this node must send a notification about an incident.
 
-An incident is reported once, again if it worsens, and once more when it has ended. Normally only one node sends each
-notification: each reachable server waits NODE_STAGGER_S longer than the previous one, and sends only if no other node
-has. Each side of a partition may send its own.
+An incident is reported once, again if it worsens or spreads, and once more when it has ended. Normally only one node
+sends each notification: each reachable server waits NODE_STAGGER_S longer than the previous one, and sends only if no
+other node has. Each side of a partition may send its own.
 
 Planned maintenance is not reported. An acknowledged incident is reported only if a service is down. The functions are
 pure.
@@ -15,11 +15,21 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.analysis.alarms import ALARMS, AT_ONCE, GROUP_PENDING, LATER, SOON, UNAVAILABLE_CODES, get_alarm_kind
+from hbcore.api.analysis.alarms import (
+    ALARMS,
+    AT_ONCE,
+    CAUSES,
+    GROUP_PENDING,
+    LATER,
+    SOON,
+    UNAVAILABLE_CODES,
+    get_alarm_kind,
+)
 from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
-from hbcore.api.schema import ClusterStatus, Message
+from hbcore.api.schema import Alarm, ClusterStatus, Message
+from hbcore.messages.coded_text import get_argument
 
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON_REASONS = (
@@ -37,6 +47,7 @@ NODE_STAGGER_S = 20.0  # how long each node waits for the previous one to report
 RESOLVE_DELAY_S = 5.0  # how long an incident must stay clear to end; quadrupled by each recurrence
 MAX_RESOLVE_DELAY_S = 600.0
 RESOLVED_RETENTION_S = 1800.0  # a recurrence is recognized for this long after an incident has cleared
+MAX_NOTIFIED_PARTS = 1000  # of one incident; beyond that, its spreading is not reported
 
 WARNING, CRITICAL, DOWN = range(3)  # levels; DOWN means that a group runs nowhere
 
@@ -51,6 +62,8 @@ class Notification(Struct, frozen=True):
         incident: The incident as it was last seen; None if only a peer has reported it.
         first_seen_at: Monotonic time in seconds at which this node first saw it; 0 if only a peer has reported it.
         reached_at: For WARNING and each higher level that it has now, the monotonic time since which it has had it.
+        parts: For each `_Trigger.part` that it has now, the monotonic time since which it has had it.
+        notified_parts: The parts that it had whenever it was reported.
         cleared_at: Monotonic time in seconds at which its problems cleared; 0 while it is active.
         until: The same moment as Unix time; 0 while it is active.
         notified_by: The node that reported its start, or "". If several did, the first by name.
@@ -66,6 +79,8 @@ class Notification(Struct, frozen=True):
     incident: Incident | None = None
     first_seen_at: float = 0.0
     reached_at: tuple[float, ...] = ()
+    parts: dict[str, float] = {}
+    notified_parts: frozenset[str] = frozenset()
     cleared_at: float = 0.0
     until: float = 0.0
     notified_by: str = ""
@@ -79,12 +94,16 @@ NotificationTable = Mapping[str, Notification]  # by key
 
 
 class _Trigger(Struct, frozen=True):
-    """A problem that causes a notification once its incident has been at `level` for `delay_s`."""
+    """A problem that causes a notification once its incident has been at `level` for `delay_s`.
+
+    `part` tells apart the independent faults that share an incident, such as the fence devices of two nodes.
+    """
 
     code: str
     level: int
     delay_s: float
     is_acknowledged: bool = False
+    part: str = ""
 
 
 def update_notifications(
@@ -126,18 +145,20 @@ def update_notifications(
     for key in dict.fromkeys((*current, *table)):
         if triggers.get(key):
             entry = _continue_entry(table.get(key), current[key], triggers[key], status.at, now)
+        elif key in reported and _is_still_raised(table[key], current):
+            entry = replace(table[key], cleared_at=0.0, until=0.0)
         elif (cleared := _clear_entry(table.get(key), current.get(key), status.at, now)) is not None:
             entry = cleared
         else:
             continue
         is_recovering = has_unreported_outage and entry.incident is not None and entry.incident.is_contact_loss
         level = _find_due_level(entry, triggers.get(key, ()), status, now)
+        has_spread = _has_spread(entry, triggers.get(key, ()), status, now)
         if not warming_up and not is_recovering and _is_resolution_due(entry, status, now):
             entry = replace(entry, resolved=True)
             due.append(entry)
-        elif entry.incident is not None and level > entry.notified_level:
-            notified_by = min(status.node, entry.notified_by or status.node)
-            entry = replace(entry, notified_by=notified_by, notified_level=level, cause=entry.incident.cause)
+        elif entry.incident is not None and (level > entry.notified_level or has_spread):
+            entry = replace(_mark_notified(entry, status.node, level), cause=entry.incident.cause)
             due.append(entry)
         updated[key] = entry
     return updated, due
@@ -164,10 +185,18 @@ def record_peer_notification(
         entry = Notification(key, at, cause, cleared_at=now, until=at)
     if resolved and not entry.notified_by:  # this is a newer incident with the same key
         return table
-    # If two nodes reported the start while they were out of contact, they must agree on which one reports the end.
-    notified_by = min(node, entry.notified_by or node)
-    level = max(entry.notified_level, len(entry.reached_at) - 1, WARNING)
-    return {**table, key: replace(entry, notified_by=notified_by, resolved=resolved, notified_level=level)}
+    level = max(len(entry.reached_at) - 1, WARNING)
+    return {**table, key: replace(_mark_notified(entry, node, level), resolved=resolved)}
+
+
+def _mark_notified(entry: Notification, node: str, level: int) -> Notification:
+    return replace(
+        entry,
+        # If two nodes reported the start while they were out of contact, they must agree on which one reports the end.
+        notified_by=min(node, entry.notified_by or node),
+        notified_level=max(level, entry.notified_level),
+        notified_parts=entry.notified_parts.union(entry.parts),
+    )
 
 
 # -- What is worth a notification --------------------------------------------------------------------------------------
@@ -216,7 +245,10 @@ class _TriggerFinder:
             if is_down or kind.is_outage:
                 level = DOWN
             delay_s = kind.delay_s if alarm.severity == kind.severity else DELAY_BY_SEVERITY_S[alarm.severity]
-            yield _Trigger(alarm.code, level, delay_s, find_acknowledgment(alarm, [self._status]) is not None)
+            part = ""
+            if CAUSES[kind.cause].scope in ("links", "cluster") and not incident.is_contact_loss:
+                part = _identify_fault(alarm)
+            yield _Trigger(alarm.code, level, delay_s, find_acknowledgment(alarm, [self._status]) is not None, part)
 
     def _list_outage_triggers(self, incident: Incident) -> Iterator[_Trigger]:
         """Yield a trigger for each group that should be running but is not confirmed to be."""
@@ -232,6 +264,27 @@ class _TriggerFinder:
                 yield _Trigger(code, DOWN if kind.is_outage else WARNING, kind.delay_s or 0.0)
 
 
+def _identify_fault(alarm: Alarm) -> str:
+    """Return a name that is the same for each node that raises the alarm, and while the details in its text change."""
+    return f"{alarm.code} {alarm.subject} {get_argument(alarm.coded, 'node') or ''}"
+
+
+def _is_still_raised(entry: Notification, current: Mapping[str, Incident]) -> bool:
+    """True if a reported alarm goes on, although planned work mutes it or another incident has absorbed it."""
+    if entry.incident is None:
+        return False
+    # Lost nodes are regrouped when some of them, or quorum, return. That is a recovery.
+    incidents = [item for item in current.values() if item.key == entry.key or not entry.incident.is_contact_loss]
+    raised = {_identify_fault(alarm) for incident in incidents for alarm in incident.alarms}
+    reported = (alarm for alarm in entry.incident.alarms if _is_reportable(alarm))
+    return any(_identify_fault(alarm) in raised for alarm in reported)
+
+
+def _is_reportable(alarm: Alarm) -> bool:
+    kind = get_alarm_kind(alarm.code)
+    return kind.delay_s is not None and not kind.is_summary
+
+
 # -- Timing ------------------------------------------------------------------------------------------------------------
 
 
@@ -240,16 +293,18 @@ def _continue_entry(
 ) -> Notification:
     """Return the entry of an active incident, created or updated. `at` is Unix time, and `now` is monotonic time."""
     level = max(trigger.level for trigger in triggers)
+    parts = [trigger.part for trigger in triggers if trigger.part]
     if entry is None or entry.resolved:
         recurrences = 0 if entry is None else entry.recurrences + 1
         entry = Notification(incident.key, incident.since or at, incident.cause, recurrences=recurrences)
     elif not entry.first_seen_at and now - entry.cleared_at < NODE_STAGGER_S:  # a peer has just reported this
-        entry = replace(entry, notified_level=level)
+        entry = replace(entry, notified_level=level, notified_parts=frozenset(parts))
     return replace(
         entry,
         incident=incident,
         first_seen_at=entry.first_seen_at or now,
-        reached_at=(*entry.reached_at, now, now, now)[: level + 1],
+        reached_at=(*entry.reached_at, now, now, now)[: level + 1],  # the levels that are new begin now
+        parts={part: entry.parts.get(part, now) for part in parts},
         cleared_at=0.0,
         until=0.0,
         has_takeover=entry.has_takeover or any(trigger.code == TAKEN_OVER for trigger in triggers),
@@ -265,7 +320,7 @@ def _clear_entry(entry: Notification | None, repaired: Incident | None, at: floa
     if entry is None or not (entry.notified_by or entry.has_takeover):
         return None
     if not entry.cleared_at:
-        entry = replace(entry, cleared_at=now, until=at, reached_at=())
+        entry = replace(entry, cleared_at=now, until=at, reached_at=(), parts={})
     if entry.resolved:
         return None if now - entry.cleared_at > RESOLVED_RETENTION_S else entry
     # An earlier fault may have the same key.
@@ -280,10 +335,7 @@ def _list_senders(status: ClusterStatus) -> list[str]:
 
 
 def _find_due_level(entry: Notification, triggers: Sequence[_Trigger], status: ClusterStatus, now: float) -> int:
-    """Return the highest level that has lasted long enough for this node to report it, or -1.
-
-    Each reachable server waits NODE_STAGGER_S longer than the one before it, so that normally only one of them reports.
-    """
+    """Return the highest level that has lasted long enough for this node to report it, or -1."""
     if entry.resolved:
         return -1
     causes = [trigger for trigger in triggers if trigger.code != GROUP_PENDING]
@@ -292,40 +344,58 @@ def _find_due_level(entry: Notification, triggers: Sequence[_Trigger], status: C
     levels = [-1]
     if entry.has_takeover and not entry.notified_by and now - entry.first_seen_at >= AT_ONCE:
         levels.append(CRITICAL)
-    # If the other node still answers for a group, it is up and reports first.
-    turn = _list_senders(status).index(status.node) + any(get_alarm_kind(t.code).is_peer_alive for t in triggers)
+    wait_s = _get_wait_s(triggers, status)
     for trigger in triggers:
-        if now - entry.reached_at[trigger.level] >= trigger.delay_s + NODE_STAGGER_S * turn:
+        if now - entry.reached_at[trigger.level] >= trigger.delay_s + wait_s:
             levels.append(trigger.level)
     return max(levels)
+
+
+def _has_spread(entry: Notification, triggers: Sequence[_Trigger], status: ClusterStatus, now: float) -> bool:
+    """True if a reported incident has had a further part for long enough for this node to report it."""
+    if not entry.notified_by or len(entry.notified_parts) >= MAX_NOTIFIED_PARTS:
+        return False
+    new = (item for item in triggers if item.part and item.part not in entry.notified_parts)
+    wait_s = _get_wait_s(triggers, status)
+    return any(not item.is_acknowledged and now - entry.parts[item.part] >= item.delay_s + wait_s for item in new)
+
+
+def _get_wait_s(triggers: Sequence[_Trigger], status: ClusterStatus) -> float:
+    """Return how long this node leaves to the others: NODE_STAGGER_S for each server whose turn is earlier."""
+    turn = _list_senders(status).index(status.node)
+    if any(get_alarm_kind(trigger.code).is_peer_alive for trigger in triggers):
+        turn += 1  # the lost node still answers for a group, so it is up and reports first
+    return NODE_STAGGER_S * turn
 
 
 def _is_resolution_due(entry: Notification, status: ClusterStatus, now: float) -> bool:
     """True if this node must send a notification now that the incident has ended.
 
-    It must have stayed clear for long enough. The node that reported the start also reports the end; another node does
-    so only if that one is unreachable. A node without quorum cannot know that anything has ended.
+    It must have stayed clear for long enough. The node that reported the start also reports the end. Another node does
+    so if that one is unreachable, or much later, because it forgets its incidents when it reboots. A node without
+    quorum cannot know that anything has ended.
     """
     senders = _list_senders(status)
     if entry.resolved or not entry.notified_by or not entry.cleared_at or not status.quorum.quorate:
         return False
-    if entry.notified_by != status.node and (entry.notified_by in senders or not entry.first_seen_at):
+    if entry.notified_by != status.node and not entry.first_seen_at:
         return False
     is_unverified = any(node.unverified for node in status.nodes if node.contact == "self")
     if (is_unverified and now - entry.cleared_at < MAX_RESOLVE_DELAY_S) or _is_out_of_sight(entry, status):
         return False  # the alarm may return with the next result
-    turn = 0 if entry.notified_by == status.node else senders.index(status.node)
     delay_s = min(RESOLVE_DELAY_S * 4.0**entry.recurrences, MAX_RESOLVE_DELAY_S)
-    return now - entry.cleared_at >= delay_s + NODE_STAGGER_S * turn
+    if entry.notified_by != status.node:
+        delay_s += NODE_STAGGER_S * senders.index(status.node)
+        if entry.notified_by in senders:
+            delay_s += MAX_RESOLVE_DELAY_S
+    return now - entry.cleared_at >= delay_s
 
 
 def _is_out_of_sight(entry: Notification, status: ClusterStatus) -> bool:
-    """True if the incident's alarms all came from peers whose current alarms are not known in detail."""
+    """True if each of the incident's alarms is about a lost node, or from a peer whose alarms are not known now."""
     if entry.incident is None or entry.incident.is_contact_loss:
         return False
-    unknown = {
-        node.name
-        for node in status.nodes
-        if node.contact in ("lost", "one-way") or any(get_alarm_kind(alarm.code).is_summary for alarm in node.alarms)
-    }
-    return bool(entry.incident.alarms) and all(alarm.node in unknown for alarm in entry.incident.alarms)
+    lost = {node.name for node in status.nodes if node.contact in ("lost", "one-way")}
+    summarized = {node.name for node in status.nodes if any(get_alarm_kind(a.code).is_summary for a in node.alarms)}
+    alarms = entry.incident.alarms
+    return bool(alarms) and all(a.node in lost | summarized or get_argument(a.coded, "node") in lost for a in alarms)

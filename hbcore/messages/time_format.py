@@ -67,6 +67,8 @@ def format_duration_option(seconds: int) -> str:
 
 def format_duration(seconds: float) -> str:
     """Format a duration with at most two units, such as "1.5 s" or "3 h 05 min"."""
+    if not math.isfinite(seconds):
+        return "?"
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
     if seconds < 120:

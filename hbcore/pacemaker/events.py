@@ -29,9 +29,19 @@ def extract_events(state: PacemakerSnapshot, operations: Sequence[history.Operat
                 subject=record.node,
                 kind="fence",
                 severity="warning",
-                text=coded("pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state),
+                text=_describe_fencing(record),
             )
     yield from _extract_config_events(state.cib)
+
+
+def _describe_fencing(record: history.FenceRecord) -> str:
+    reason = None
+    if record.is_confirmation:
+        reason = "confirmed"
+    elif record.is_manual:
+        reason = "manual"
+    args = {"node": record.node, "action": record.action, "by": record.origin, "state": record.state}
+    return coded("pcmk-fenced", reason=reason, **args)
 
 
 def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:

@@ -67,6 +67,7 @@ class FenceRecord(Struct, frozen=True):
         state: "success", "failed" or "pending".
         at: When it completed, in Unix seconds, or 0 if it has not.
         is_manual: An operator requested it. That does not include `stonith_admin --confirm` for a lost node.
+        is_confirmation: An operator declared the node off with `stonith_admin --confirm`, so no device was used.
     """
 
     node: str
@@ -75,6 +76,7 @@ class FenceRecord(Struct, frozen=True):
     state: str
     at: float
     is_manual: bool = False
+    is_confirmation: bool = False
 
 
 def parse_operations(cib: Element) -> list[OperationRecord]:
@@ -126,13 +128,15 @@ def _parse_operation(node: str, resource: str, op: Element) -> OperationRecord |
 
 def parse_fence_history(mon: Element) -> Iterator[FenceRecord]:
     for event in mon.iterfind("fence_history/fence_event"):
+        is_confirmation = event.get("delegate") == "a human"
         yield FenceRecord(
             event.get("target", ""),
             event.get("action", ""),
             event.get("origin", ""),
             event.get("status", ""),
             parse_timestamp(event.get("completed", "")),
-            event.get("client", "").startswith("stonith_admin") and event.get("delegate") != "a human",
+            is_manual=event.get("client", "").startswith("stonith_admin") and not is_confirmation,
+            is_confirmation=is_confirmation,
         )
 
 

@@ -164,8 +164,13 @@ class StatusStore(Struct):
     def publish(self, target: str, status: ClusterStatus, now: float) -> None:
         """Store a status that arrived from `target` at `now`."""
         source = self.sources[target]
-        source.status, source.received_at, source.node = status, now, status.node
-        source.contacts, source.outdated = {node.name: node.contact for node in status.nodes}, False
+        if source.is_witness and status.node != source.node:
+            return  # a witness is not trusted, and must not pass for a server
+        source.status = status
+        source.received_at = now
+        source.node = status.node
+        source.contacts = {node.name: node.contact for node in status.nodes}
+        source.outdated = False
         for other in self.sources.values():
             if source.contacts.get(other.node) in ("lost", "left") and other.contacts.get(source.node) == "two-way":
                 other.outdated = True

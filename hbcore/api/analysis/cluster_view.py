@@ -8,6 +8,7 @@ its own connections. The rules are:
 - The owner speaks for its group, and each node for its own alarms, checks and replicas.
 - Nodes that are cut off are listed as other partitions, with the groups that they run. Their alarms describe the
   cluster from outside, so they stay with their partition.
+- A witness is not trusted. It speaks only for a limited number of its own alarms.
 - Heartbeats are newer than any other node's status. Where the two disagree, the heartbeats are kept.
 
 The functions are pure. The caller leaves out statuses that are too old.
@@ -35,6 +36,7 @@ from hbcore.api.schema import (
 )
 
 MIN_CLOCK_OFFSET_S = 0.5  # a smaller offset cannot be told from the delay of the reply
+MAX_WITNESS_ALARMS = 20  # each may become an incident; a node lists its critical alarms first
 
 
 class PeerStatus(Struct, frozen=True):
@@ -44,9 +46,11 @@ class PeerStatus(Struct, frozen=True):
     received_at: float
 
     def to_local_time(self, at: float) -> float:
-        """Convert a Unix time from the peer's clock."""
+        """Convert a past Unix time from the peer's clock. The result is plausible, whatever the peer has sent."""
         offset_s = self.received_at - self.status.at
-        return at if abs(offset_s) < MIN_CLOCK_OFFSET_S else at + offset_s
+        if abs(offset_s) >= MIN_CLOCK_OFFSET_S:
+            at += offset_s
+        return min(max(at, 0.0), self.received_at + MIN_CLOCK_OFFSET_S)
 
     def to_optional_local_time(self, at: float | None) -> float | None:
         return self.to_local_time(at) if at else None
@@ -136,8 +140,20 @@ def _select_peers(status: ClusterStatus, peers: Iterable[PeerStatus]) -> dict[st
             continue
         is_outdated = node.contact in ("lost", "left") and status.node in _list_contacts(peer.status)
         if not is_outdated:
-            selected[node.name] = peer
+            selected[node.name] = _restrict_witness(peer) if node.witness else peer
     return selected
+
+
+def _restrict_witness(peer: PeerStatus) -> PeerStatus:
+    """Return a witness's status without what only a server can know."""
+    status = peer.status
+    nodes = [
+        replace(node, failures=0, unverified=[item for item in node.unverified if item.code.startswith("unverified-")])
+        for node in status.nodes
+    ]
+    alarms = status.alarms[:MAX_WITNESS_ALARMS]
+    status = replace(status, nodes=nodes, alarms=alarms, groups=[], fence_devices=[], checks=[], replicas=[])
+    return replace(peer, status=status)
 
 
 def _split_by_contact(statuses: Mapping[str, ClusterStatus]) -> list[list[str]]:
@@ -223,7 +239,7 @@ class _GroupMerger:
     def _collect_reasons(self, group: GroupStatus) -> list[Message]:
         """Return why a group runs nowhere. Each node knows only what keeps it from starting the group itself."""
         reasons: dict[str, Message] = {}
-        witnesses = {node.name for node in self._status.nodes if node.witness}
+        witnesses = {node.name for node in self._status.nodes if node.witness}  # the responding node may be one
         for status in self._side:
             own = self._find_group(status, group.name)
             if own is not None and status.node not in witnesses and _is_same_state(own, group):

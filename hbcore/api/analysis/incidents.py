@@ -27,12 +27,11 @@ from hbcore.api.analysis.alarms import (
     IncidentView,
     get_alarm_kind,
 )
-from hbcore.api.analysis.clocks import align_clocks
 from hbcore.api.analysis.health import WORST_FIRST, HealthProblem, HealthState, describe_alarm, find_status_problems
-from hbcore.api.analysis.node_losses import TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
-from hbcore.api.analysis.outages import Outage, find_outages, format_downtime
+from hbcore.api.analysis.node_losses import OFF_STATES, TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
+from hbcore.api.analysis.outages import Outage, find_outages, format_downtime, prepare_events
 from hbcore.api.schema import Action, Alarm, ApiStruct, ClusterEvent, ClusterStatus, GroupStatus, Message
-from hbcore.messages.coded_text import coded, get_argument, join_reasons, ref_of
+from hbcore.messages.coded_text import DataArgument, coded, get_argument, join_reasons, ref_of
 from hbcore.messages.short_names import build_short_names
 from hbcore.messages.text_width import display_width
 
@@ -46,6 +45,8 @@ _FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-faile
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced")
+_DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
+_FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
 _LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
 _UNEXPLAINED_OUTAGE_KINDS = ("group-down", "node-lost", "node-fenced")  # they do not say why no node takes over
@@ -115,7 +116,7 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
         status: Normally the merged view. With a single node's status, its peers' alarms lack their details.
         events: The recent events of all nodes, in any order. They supply fencing, failures and downtime.
     """
-    cluster = _Cluster(status, align_clocks(events, status.node))
+    cluster = _Cluster(status, prepare_events(events, status))
     drafts = _Grouping(cluster).list_drafts()
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
@@ -144,7 +145,7 @@ class _Finding(Struct, frozen=True):
     @property
     def node(self) -> str:
         """The node that its text names, or else the one that reports it."""
-        return get_argument(self.problem.coded, "node") or self.reporter
+        return _get_name(self.problem.coded, "node") or self.reporter
 
     @property
     def rank(self) -> tuple[bool, int, bool, bool, int]:
@@ -168,8 +169,12 @@ class _Cluster:
         # Pacemaker's failures name a resource, or a resource of a clone without its "@NODE".
         self._parents = {r.name.partition("@")[0]: g.name for g in status.groups if g.kind for r in g.resources}
         self.failures: dict[str, ClusterEvent] = {}  # the latest, by group
+        self.stop_failures: dict[str, ClusterEvent] = {}
         for event in sorted((event for event in events if event.code in _FAILURE_EVENTS), key=lambda event: event.at):
             self.failures[self.find_group(event.subject)] = event
+            if is_stop_failure(event):
+                self.stop_failures[self.find_group(event.subject)] = event
+        self.reachable = [node.name for node in status.nodes if node.contact in ("self", "two-way")]
         services = [group for group in status.groups if not _is_device(group)]
         self.is_serving = bool(services) and all(group.state == "started" for group in services)
 
@@ -195,6 +200,10 @@ class _Cluster:
         """Return the known nodes among `names`, in the order of the configuration."""
         wanted = set(names)
         return [name for name in self.nodes if name in wanted]
+
+    def is_known_off(self, node: str) -> bool:
+        loss = self.losses.get(node)
+        return loss is not None and loss.until is None and loss.fence_state in OFF_STATES
 
     def list_findings(self) -> Iterator[_Finding]:
         """Yield every problem. The result does not depend on which node of a partition has merged the status."""
@@ -238,6 +247,11 @@ class _Cluster:
 
 def _is_device(group: GroupStatus) -> bool:
     return group.kind == "fencing"
+
+
+def _get_name(text: str, argument: DataArgument) -> str:
+    """Return an argument as a plain string, or "". A peer may send a nested message, which cannot be serialized."""
+    return str(get_argument(text, argument) or "")
 
 
 def _get_nested_code(text: str | None) -> str:
@@ -318,16 +332,16 @@ class _Grouping:
     def _add_contact_losses(self, findings: Sequence[_Finding]) -> None:
         """Form one incident for the nodes that were lost together. Without quorum, there is only one."""
         cluster = self._cluster
+        if not self._status.quorum.quorate:
+            absent = [node for node in cluster.nodes if node not in cluster.reachable]  # also those that were shut down
+            # The other side names the incident after these nodes too, so that only one of them reports its end.
+            self._add_contact_loss(self._get_contact_key(cluster.reachable), absent, findings)
+            return
         lost_at: dict[str, float] = {}
         for finding in findings:
-            if finding.alarm is not None and (node := self._get_lost_node(finding)):
-                lost_at[node] = min(finding.alarm.since, lost_at.get(node, finding.alarm.since))
-        if not self._status.quorum.quorate or any(not self._get_lost_node(finding) for finding in findings):
-            # The other side names the incident after these nodes too, so that only one of them reports its end.
-            reachable = [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]
-            absent = [node for node in cluster.nodes if node not in reachable]  # also those that were shut down
-            self._add_contact_loss(self._get_contact_key(reachable), [*lost_at, *absent], findings)
-            return
+            node = self._get_lost_node(finding)
+            since = finding.alarm.since if finding.alarm is not None else self._status.at
+            lost_at[node] = min(since, lost_at.get(node, since))
         cohorts: list[list[str]] = []
         for node in sorted(lost_at, key=lost_at.__getitem__):
             if not cohorts or lost_at[node] - lost_at[cohorts[-1][0]] > SAME_FAULT_S:
@@ -349,9 +363,9 @@ class _Grouping:
         return draft
 
     def _get_lost_node(self, finding: _Finding) -> str:
-        """Return the node that a finding about contact says is lost; "" if it says that this side has no quorum."""
+        """Return the node that a finding about contact says is lost, or that has no quorum while this side has."""
         if finding.kind.cause == "no-quorum":
-            return "" if finding.problem.subject in ("", self._status.node) else finding.problem.subject
+            return finding.reporter or finding.problem.subject or self._status.node
         if finding.problem.subject in self._cluster.nodes:
             return finding.problem.subject
         return finding.node or finding.problem.subject
@@ -377,7 +391,7 @@ class _Grouping:
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
             was_harmed = loss.fence_state == "fenced" or any(event.code == TAKEN_OVER for event in loss.events)
-            is_back = self._cluster.nodes[node].contact in ("self", "two-way")
+            is_back = node in self._cluster.reachable
             has_recurred = key in self._drafts or stop_group in self._unstoppable
             if was_harmed and is_back and not has_recurred and not loss.is_requested:
                 self._drafts[key] = _Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
@@ -673,7 +687,7 @@ class _Narrator:
         if loss is not None and (group := self._cluster.find_stop_group(loss)):
             assert loss.stop_failure is not None
             events.insert(0, loss.stop_failure)
-            names["resource"] = [get_argument(loss.stop_failure.coded, "resource") or group]
+            names["resource"] = [_get_name(loss.stop_failure.coded, "resource") or group]
         diagnosed = self._find_diagnosis()
         if kind in ("firewall", "no-heartbeat") and diagnosed is not None:
             names |= {"reporter": [diagnosed.node], "link": [diagnosed.subject]}
@@ -681,7 +695,9 @@ class _Narrator:
             reporter = next((alarm.node for alarm in self._alarms if alarm.node != draft.lost[0]), "")
             names = {"node": draft.lost[:1], "reporter": [reporter]}
         elif kind == "no-quorum":
-            names = {"node": [node.name for node in self._status.nodes if node.contact in ("self", "two-way")]}
+            names = {"node": self._cluster.reachable}
+        elif kind == "fence-failed":
+            names = {"node": self._list_fencing_failures()}
         cause = _Phrase(f"incident-{kind}", names, {"votes": quorum.votes, "expected": quorum.expected})
         impact = {"no-quorum": "no-quorum", "fence-failed": "blocked"}.get(kind, "redundancy")
         if draft.is_repaired:
@@ -692,11 +708,11 @@ class _Narrator:
         draft = self._draft
         contacts = {node.contact for node in self._status.nodes if node.name in draft.lost}
         loss = draft.loss
-        state = loss.fence_state if loss is not None else ""
-        texts = {_get_nested_code(alarm.coded) for alarm in self._alarms}
-        if any(item.kind.cause == "no-quorum" and item.problem.subject not in draft.lost for item in self._findings):
+        is_single = len(draft.lost) == 1  # what is known about one node does not apply to the others
+        state = loss.fence_state if loss is not None and is_single else ""
+        if not self._status.quorum.quorate and any(item.kind.cause == "no-quorum" for item in self._findings):
             return "no-quorum"
-        if loss is not None and state == "fenced" and len(draft.lost) == 1:
+        if loss is not None and state == "fenced":
             if loss.stop_failure is not None:
                 return "stop-fenced" if self._cluster.find_stop_group(loss) else "stop-fenced-unnamed"
             if loss.is_requested:
@@ -704,34 +720,57 @@ class _Narrator:
             return "fenced-and-back" if draft.is_repaired else "node-fenced"
         if draft.is_repaired:
             return "node-back"
-        if not texts.isdisjoint(("alarm-fence-failed", "pcmk-alarm-not-fenced")):
+        if self._list_fencing_failures():
             return "fence-failed"
-        if state == "fencing" or "pcmk-node-fencing" in self._codes:
+        if state == "fencing" or (is_single and "pcmk-node-fencing" in self._codes):
             return "node-fencing"
         if state == "confirmed":
             return "node-confirmed-off"
-        if "pcmk-alarm-unclean-alive" in texts:
+        if any(_get_nested_code(alarm.coded) == "pcmk-alarm-unclean-alive" for alarm in self._alarms):
             return "node-unclean"
         diagnosed = self._find_diagnosis()
         if diagnosed is not None and _get_nested_code(_get_diagnosis(diagnosed)) in _FIREWALL_DIAGNOSES:
             return "firewall"
-        if "one-way" in contacts:
+        if contacts == {"one-way"}:
             return "one-way"
         if diagnosed is not None and diagnosed.node not in draft.lost:
             return "no-heartbeat"
-        if contacts and contacts <= {"self", "two-way"}:
-            return "partial-partition"
-        if self._is_alive():
+        if contacts and not self._silent_nodes:
+            return "partition" if contacts.isdisjoint(("self", "two-way")) else "partial-partition"
+        if self._has_sign_of_life():
             return "partition"
         is_unseen = self._codes.isdisjoint(("alarm-lost-node", "alarm-lost-node-quorum"))
         return "node-not-seen" if is_unseen and "alarm-node-not-seen" in self._codes else "node-lost"
 
-    def _is_alive(self) -> bool:
-        """True if a lost node has answered in some other way."""
-        answering = {node for partition in self._status.other_partitions for node in partition.nodes}
+    @cached_property
+    def _silent_nodes(self) -> list[str]:
+        """The lost nodes from which neither heartbeats nor a status arrive. Only these may be off."""
+        heard = {node.name for node in self._status.nodes if node.contact in ("self", "two-way", "one-way")}
+        heard.update(node for partition in self._status.other_partitions for node in partition.nodes)
+        heard.update(item.reporter for item in self._findings if CAUSES[item.kind.cause].scope == "contact")
+        return [node for node in self._draft.lost if node not in heard]
+
+    def _has_sign_of_life(self) -> bool:
+        """True if a probe, or a comparison of the nodes' statuses, has found one of the lost nodes running."""
         is_compared = not self._codes.isdisjoint(("split-partition", "split-partial-partition"))
-        is_probed = any(finding.kind.is_peer_alive for finding in self._findings)
-        return is_compared or is_probed or not answering.isdisjoint(self._draft.lost)
+        return is_compared or any(finding.kind.is_peer_alive for finding in self._findings)
+
+    def _list_fencing_failures(self) -> list[str]:
+        failed = {alarm.subject for alarm in self._alarms if _get_nested_code(alarm.coded) in _FENCING_FAILURES}
+        return [node for node in self._draft.lost if node in failed]
+
+    def _find_awaited_node(self) -> str:
+        """Return a node that may be off, and for whose confirmation as off the cluster waits; or ""."""
+        awaited = self._list_fencing_failures()
+        for finding in self._findings:
+            if finding.code == "maintenance-owner-lost":
+                awaited.append(finding.node)
+            elif finding.code in UNAVAILABLE_CODES:
+                group = self._cluster.groups[finding.group]
+                if any(reason.code in _CONFIRMATION_REASONS for reason in group.reasons):
+                    awaited += [*group.nodes, *self._draft.lost]
+        silent = (node for node in awaited if node in self._silent_nodes and node in self._cluster.nodes)
+        return next((node for node in silent if not self._cluster.is_known_off(node)), "")
 
     def _find_diagnosis(self) -> Alarm | None:
         """Return an alarm of either side that says why all heartbeats between them are lost."""
@@ -744,9 +783,6 @@ class _Narrator:
     def _advise_on_contact_loss(self, kind: str, diagnosed: Alarm | None) -> NextAction:
         draft = self._draft
         node = ", ".join(draft.lost) or "-"
-        groups = [self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES]
-        reasons = {reason.code for group in groups for reason in group.reasons}
-        is_deferred = not self._codes.isdisjoint(("why-takeover-delayed", "why-takeover-scheduled"))
         if kind == "stop-fenced":
             assert draft.loss is not None and draft.loss.stop_failure is not None
             resource = get_argument(draft.loss.stop_failure.coded, "resource") or "-"
@@ -761,25 +797,37 @@ class _Narrator:
             return self._advise("on-node", command=command, view="links", node=diagnosed.node, reason=reason)
         if kind == "one-way":
             return self._advise("firewall", command="hbctl system firewall", view="links", node=node)
-        if kind == "partial-partition" or self._is_alive():
+        if kind == "node-unclean":
+            return NextAction(text=_to_message(self._alarms[0].coded))
+        if self._has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
+        if kind != "no-quorum" and (action := self._advise_on_proof()) is not None:
+            return action
+        if running := [name for name in draft.lost if name not in self._silent_nodes]:
+            return self._advise("repair-network", view="links", node=", ".join(running))
         if kind == "no-quorum":
             if self._status.is_pacemaker or self._cluster.nodes[self._status.node].witness:
                 return self._advise("restore-nodes", node=node)
             return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
-        if kind == "node-unclean":
-            return NextAction(text=_to_message(self._alarms[0].coded))
-        is_unproven = not self._codes.isdisjoint(("alarm-not-confirmed-off", "maintenance-owner-lost"))
-        if draft.lost and (kind == "fence-failed" or is_unproven or not reasons.isdisjoint(_CONFIRMATION_REASONS)):
-            first = draft.lost[0]
-            return self._advise("confirm-off", action=Action(verb="fence", node=first, confirm_off=True), node=first)
-        if is_deferred and groups:
-            action = Action(verb="group-start", group=groups[0].name)
-            return self._advise("start-group", action=action, node=node, group=groups[0].display_name)
+        if deferred := [item.group for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group]:
+            group = self._cluster.groups[deferred[0]]
+            action = Action(verb="group-start", group=group.name)
+            return self._advise("start-group", action=action, node=node, group=group.display_name)
         if kind == "node-fencing":
             return self._advise("await-fencing", view="events", node=node)
         is_off = kind in ("node-fenced", "fenced-on-request", "stop-fenced-unnamed", "node-confirmed-off")
         return self._advise("power-on" if is_off else "check-node", view="events", node=node)
+
+    def _advise_on_proof(self) -> NextAction | None:
+        """Return how to prove that a silent node is off, if groups wait for that."""
+        for alarm in self._alarms:
+            if alarm.code == "alarm-not-confirmed-off" and alarm.subject in self._silent_nodes:
+                # Its fence device may have reported it on, and has not been asked to turn it off.
+                fence = Action(verb="fence", node=alarm.subject)
+                return self._advise("start-or-fence", action=fence, node=alarm.subject)
+        if node := self._find_awaited_node():
+            return self._advise("confirm-off", action=Action(verb="fence", node=node, confirm_off=True), node=node)
+        return None
 
     # -- Other faults --------------------------------------------------------------------------------------------------
 
@@ -790,7 +838,8 @@ class _Narrator:
             return _Story("peer-report", reported, "unknown", self._advise("ask-peer", node=lead.problem.subject))
         cause = CAUSES[lead.kind.cause]
         group = self._cluster.groups.get(lead.group)
-        failure = self._cluster.failures.get(lead.group) if group is not None else None
+        failures = self._cluster.stop_failures if cause.kind == "stop-failed" else self._cluster.failures
+        failure = failures.get(lead.group) if group is not None else None
         if lead.code in UNAVAILABLE_CODES and FAILURES_COUNTED in self._codes and self._is_recovering(failure):
             cause = CAUSES["service-failed"]
         if group is not None and cause.kind in ("service-failed", "stop-failed"):
@@ -800,7 +849,7 @@ class _Narrator:
         alike = [item for item in self._findings if item.kind.cause == cause.kind and not item.kind.is_summary]
         alike = [item for item in alike if not item.kind.is_restatement] or alike
         nodes = self._cluster.sort_nodes(name for item in alike for name in _list_named_nodes(item))
-        resource = get_argument(lead.problem.coded, "resource") or ""
+        resource = _get_name(lead.problem.coded, "resource")
         if cause.view == "logs" and not resource:
             resource = lead.problem.subject
         names = {
@@ -841,8 +890,11 @@ class _Narrator:
         }
         action = None
         command = ""
-        if cause.verb:
-            action = Action(verb=cause.verb, group=group.name) if group else Action(verb=cause.verb, node=node)
+        if cause.verb and group is not None:
+            action = Action(verb=cause.verb, group=group.name)
+        elif cause.verb and cause.scope != "group":  # during a change, a peer may name a group that this node lacks
+            action = Action(verb=cause.verb, node=node)
+        if action is not None:
             command = format_action(action, {group.name: group.display_name} if group else {})
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
@@ -862,7 +914,7 @@ class _Narrator:
         text = failure.coded if failure is not None else lead.problem.coded
         node = failure.node if failure is not None else next(iter(_list_named_nodes(lead)), group.node or "-")
         counted = next((item.name for item in group.resources if item.failcount), group.display_name)
-        resource = get_argument(text, "resource") or counted
+        resource = _get_name(text, "resource") or counted
         nodes = [node]
         kind = cause.kind
         if kind == "service-failed" and (
@@ -898,7 +950,7 @@ class _Narrator:
 
 def _list_named_nodes(finding: _Finding) -> list[str]:
     """Return the nodes that the finding's text names, or else the one that reports it."""
-    nodes = get_argument(finding.problem.coded, "nodes") or finding.node
+    nodes = _get_name(finding.problem.coded, "nodes") or finding.node
     return nodes.split(", ") if nodes else []
 
 

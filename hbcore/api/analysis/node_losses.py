@@ -16,6 +16,7 @@ MAX_FENCING_DELAY_S = 300.0  # an older failure to stop is not the reason for fe
 MAX_LOSS_EVENTS = 20
 
 FenceState = Literal["", "fencing", "failed", "fenced", "confirmed"]
+OFF_STATES = ("fenced", "confirmed")
 
 _FENCE_STATES: dict[str, FenceState] = {
     "fencing": "fencing",
@@ -90,12 +91,21 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
                 loss.stop_failure = _get_recent(stop_failures.get(node), event.at) or event
         elif event.code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
             # Without hbtui's service, Pacemaker logs neither the loss of a node nor its return.
-            is_new = previous is not None and previous.fence_state == "fenced"
+            is_new = previous is not None and previous.fence_state in OFF_STATES
             loss = record(node, event, is_new=is_new)
-            loss.fence_state = "fenced" if get_argument(event.coded, "state") == "success" else "failed"
-            loss.fenced_by = get_argument(event.coded, "by") or ""
-            loss.stop_failure = _get_recent(stop_failures.get(node), event.at)
+            _add_pacemaker_fencing(loss, event, stop_failures.get(node))
     return losses
+
+
+def _add_pacemaker_fencing(loss: NodeLoss, event: ClusterEvent, stop_failure: ClusterEvent | None) -> None:
+    reason = get_argument(event.coded, "reason")
+    if get_argument(event.coded, "state") != "success":
+        loss.fence_state = "failed"
+    else:
+        loss.fence_state = "confirmed" if reason == "confirmed" else "fenced"
+    loss.fenced_by = get_argument(event.coded, "by") or ""
+    loss.is_requested = reason == "manual"
+    loss.stop_failure = None if loss.is_requested else _get_recent(stop_failure, event.at)
 
 
 def is_stop_failure(event: ClusterEvent) -> bool:

@@ -60,6 +60,7 @@ FENCE_KINDS = ("fencing", "fence-failed", "fenced")
 FAILURE_KINDS = ("failed", "start-failed", "stop-failed")
 START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
 
+_WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
 _REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback")
 _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart")
 # After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
@@ -180,10 +181,20 @@ def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[
     """
     replay = _Replay(status)
     # Pacemaker's times are whole seconds, within which a stop precedes a start.
-    steps = replay.convert_events(align_clocks(events, status.node))
+    steps = replay.convert_events(prepare_events(events, status))
     for step in sorted(steps, key=lambda step: (step.at, step.kind in START_KINDS)):
         replay.add(step)
     return replay.list_outages()
+
+
+def prepare_events(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[ClusterEvent]:
+    """Return the events by the clock of the status's node, without a witness's claims about groups and fencing."""
+    witnesses = {node.name for node in status.nodes if node.witness}
+    return [
+        event
+        for event in align_clocks(events, status.node)
+        if event.node not in witnesses or event.code.startswith(_WITNESS_EVENT_PREFIXES)
+    ]
 
 
 def add_measured_downtime(
@@ -308,6 +319,7 @@ class _GroupHistory(Struct):
     owned_since: float = 0.0
     steps: list[OutageStep] = field(default_factory=list)  # since it last ran
     answered_at: float = 0.0  # when its lost owner was last found to answer for its address
+    is_start_unobserved: bool = False  # its owner was lost before it reported that the group runs
 
 
 class _Loss(Struct):
@@ -389,15 +401,25 @@ class _Replay:
         history.owner = node
         history.owned_since = at
         history.steps = []
+        history.is_start_unobserved = False
 
     @staticmethod
     def _is_stopped_on_request(history: _GroupHistory) -> bool:
         return bool(history.steps) and history.steps[0].reason == "stopped-by-operator"
 
+    def _is_down_as_planned(self, history: _GroupHistory) -> bool:
+        return bool(history.steps) and self._classify(history.steps) in ("move", "stop")
+
     def _extend(self, history: _GroupHistory, step: OutageStep) -> None:
         """Add a step to the group's outage, or begin one with it."""
         if step.kind == "start-failed" and self._is_stopped_on_request(history):
             self._end_without_start(history, step.group, step.at)  # from here on, it is down because of a failure
+        if step.kind == "takeover" and step.peer != history.owner and self._is_down_as_planned(history):
+            # The destination was lost along with its last events. The move may or may not have been complete.
+            moved_at = history.steps[0].at
+            self._end_without_start(history, step.group, None)
+            self._set_owner(history, step.peer, moved_at)
+            history.is_start_unobserved = True
         follows_failure = step.kind == "resource-stopping" and history.steps and history.steps[-1].kind == "failed"
         if follows_failure and step.at - history.steps[-1].at > MAX_REACTION_S:
             history.steps = []  # Pacemaker's on-fail=ignore
@@ -483,9 +505,10 @@ class _Replay:
         if loss is not None and loss.at - self._deadtime_s <= outage.since:
             if history.answered_at > loss.at - self._deadtime_s:  # the service outlived the node's heartbeats
                 return _date_from_takeover(replace(outage, cause="node-lost"))
-            return replace(
-                outage, cause="node-lost", since=loss.at - self._deadtime_s, is_lower_bound=not self._deadtime_s
-            )
+            since = loss.at - self._deadtime_s
+            if history.is_start_unobserved:
+                return replace(outage, cause="node-lost", since=max(since, history.owned_since), is_lower_bound=True)
+            return replace(outage, cause="node-lost", since=since, is_lower_bound=not self._deadtime_s)
         failed_stop = next((step for step in steps if step.kind in FAILURE_KINDS), None)
         if failed_stop and failed_stop.kind == "stop-failed" and failed_stop.resource == _get_last_resource(status):
             return _date_from_takeover(outage)  # nothing had been stopped, so the service may have gone on

@@ -139,6 +139,7 @@ MESSAGES: dict[str, str] = {
     "step-restore-nodes": "Bring back {node}: check power and network",
     "step-restore-or-force": "Bring back {node}: check power and network. Force quorum only if they are off for good",
     "step-confirm-off": "Make sure that {node} is powered off, then confirm it",
+    "step-start-or-fence": "Start the cluster software on {node}, or fence the node",
     "step-await-fencing": "Wait until the fence device confirms that {node} is off",
     "step-start-group": "Bring back {node}, or start {group} on another node",
     "step-fix-stop": "Find out why {resource} failed to stop on {node}",

@@ -262,11 +262,51 @@ def test_first_node_notifies_and_the_next_node_is_the_fallback() -> None:
         second.state, "stop web", CAUSE, "node1", 1.0, second.now, resolved=False
     )
     assert not delays and not second.observe(status({**all_up, "node2": "self"}, failed), 3600)
-    assert not second.observe(status({**all_up, "node2": "self"}), 3600), "node1 sends the resolution"
+    assert not second.observe(status({**all_up, "node2": "self"}), 600), "node1 sends the resolution"
     node1_lost = status({**all_up, "node2": "self", "node1": "lost"})
     assert [
         notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.key == "stop web"
     ] == [True], "node2 takes over from the lost node1"
+
+
+def test_end_is_reported_even_if_the_first_sender_has_rebooted_and_forgotten_it() -> None:
+    collector = IncidentCollector()
+    assert not collector.observe(status(BOTH_UP, alarm("group-blocked", "web")), 10)
+    collector.state = notifications.record_peer_notification(
+        collector.state, "stop web", CAUSE, "node1", 1.0, collector.now, resolved=False
+    )
+    assert [entry.resolved for _, entry in collector.observe(status(BOTH_UP), 700)] == [True]
+
+
+def alarm_about(code: str, subject: str, node: str) -> Alarm:
+    return alarm(code, subject, "warning", coded(code, node=node))
+
+
+@pytest.mark.parametrize("code", ["alarm-fence-device", "alarm-link", "alarm-ping-unreachable", "config-sync-failed"])
+def test_second_fault_of_the_same_kind_is_notified_once(code: str) -> None:
+    first, second = alarm_about(code, "x", "node1"), alarm_about(code, "x", "node2")
+    collector = IncidentCollector()
+    assert len(collector.observe(status(BOTH_UP, first), 100)) == 1
+    assert not collector.observe(status(BOTH_UP, first, second), 30)
+    state = collector.state
+    ((_, entry),) = collector.observe(status(BOTH_UP, first, second), 200)
+    collector.state = notifications.record_peer_notification(
+        state, entry.key, CAUSE, "node1", 1.0, collector.now, resolved=False
+    )
+    assert not collector.observe(status(BOTH_UP, first, second), 200), "node1 has reported the second fault"
+
+
+@pytest.mark.parametrize("code", ["alarm-fence-device", "alarm-link"])
+def test_fault_is_not_resolved_by_planned_work_or_by_the_loss_of_its_node(code: str) -> None:
+    fault, collector = alarm_about(code, "x", "node1"), IncidentCollector()
+    ((_, opened),) = collector.observe(status(BOTH_UP, fault), 100)
+    collector.planned = ["node1"]
+    assert not collector.observe(status(BOTH_UP, fault), 100)
+    collector.planned = []
+    remaining = [fault] if code == "alarm-fence-device" else []  # a lost node has no alarms for single links
+    sent = collector.observe(status(NODE1_DOWN, LOST_ALARM, *remaining), 100)
+    assert [entry.resolved for _, entry in sent] == [False]
+    assert opened.key in [entry.key for _, entry in collector.observe(status(BOTH_UP), 100) if entry.resolved]
 
 
 def test_both_sides_of_a_partition_use_the_same_incident_subject() -> None:

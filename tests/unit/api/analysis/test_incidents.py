@@ -6,21 +6,25 @@ import re
 import time
 from collections.abc import Callable
 from itertools import product
+from xml.etree.ElementTree import Element, SubElement
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from hbcore.alerts.compose import compose_alert
 from hbcore.alerts.notifications import update_notifications
 from hbcore.api.analysis.alarms import ALARMS, make_alarm
-from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
+from hbcore.api.analysis.cluster_view import MAX_WITNESS_ALARMS, PeerStatus, merge_statuses
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
-from hbcore.api.schema import Action, Alarm, ClusterEvent, ClusterStatus, NodeStatus
+from hbcore.api.schema import Action, Alarm, ClusterEvent, ClusterStatus, Message, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import coded
 from hbcore.messages.text_width import display_width
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
+from hbcore.pacemaker.events import _describe_fencing
+from hbcore.pacemaker.history import parse_fence_history
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
@@ -165,15 +169,124 @@ def test_nodes_are_one_incident_only_if_they_were_lost_together() -> None:
     ]
 
 
+def raised(code: str, subject: str, reporter: str, **args: str) -> Alarm:
+    return make_alarm(code, coded(code, **{"node": subject, **args}), 1000.0, subject, node=reporter)
+
+
+def logged(code: str, subject: str, reporter: str, at: float = 1001.0, **args: str) -> ClusterEvent:
+    text = coded(code, **{"node": subject, **args})
+    return ClusterEvent(id=1, at=at, node=reporter, code=code, subject=subject, text=text)
+
+
+def with_node(status: ClusterStatus, name: str, **fields: object) -> ClusterStatus:
+    return replace(status, nodes=[replace(node, **fields) if node.name == name else node for node in status.nodes])
+
+
+def without_quorum(status: ClusterStatus) -> ClusterStatus:
+    return replace(status, quorum=Quorum(quorate=False, votes=2, expected=5, mode="majority"))
+
+
+def confirm_off(node: str) -> Action:
+    return Action(verb="fence", node=node, confirm_off=True)
+
+
+def test_confirmation_is_offered_for_the_node_that_blocks_the_failover() -> None:
+    status = status_with_lost_nodes(list("abcde"), {"d": 1000.0, "e": 1000.0})
+    failed = replace(status, alarms=[*status.alarms, raised("alarm-fence-failed", "e", "a", error="-")])
+    (incident,) = list_incidents(failed, [logged("fenced", "d", "a")])
+    assert incident.cause.text == coded("incident-fence-failed", node="e")
+    assert incident.action.action == confirm_off("e")
+    reasons = [Message(code="why-unfenced", text="")]
+    group = replace(status.groups[0], state="stopped", node=None, prefer=[], reasons=reasons)
+    (incident,) = list_incidents(replace(status, groups=[group]), [logged("asked-fence", "d", "a")])
+    assert (incident.kind, incident.action.action) == ("node-lost", confirm_off("e"))
+
+
+def test_node_that_is_heard_is_never_presumed_off() -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    failed = replace(status, alarms=[*status.alarms, raised("alarm-fence-failed", "b", "a", error="-")])
+    merged = with_node(failed, "b", alarms=[raised("alarm-lost-node", "a", "b")])  # c is in contact with both
+    one_way = without_quorum(
+        with_node(status_with_lost_nodes(list("abc"), {"b": 1.0, "c": 1.0}), "b", contact="one-way")
+    )
+    for observed in (merged, one_way):
+        (incident,) = list_incidents(observed)
+        assert (incident.action.action, incident.action.text.code) == (None, "step-repair-network")
+
+
+def test_unseen_node_that_may_be_on_is_fenced_instead_of_confirmed() -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    (incident,) = list_incidents(replace(status, alarms=[raised("alarm-not-confirmed-off", "b", "a", error="on")]))
+    assert incident.action.action == Action(verb="fence", node="b")
+
+
+def test_other_survivors_without_quorum_are_not_lost() -> None:
+    status = without_quorum(status_with_lost_nodes(list("abcde"), dict.fromkeys("cde", 1000.0)))
+    (incident,) = list_incidents(with_node(status, "b", alarms=[raised("alarm-no-majority", "b", "b")]))
+    assert (incident.kind, incident.nodes) == ("no-quorum", ["c", "d", "e"])
+
+
+def test_start_is_offered_for_the_group_whose_failover_is_manual() -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    groups = [replace(status.groups[0], name=name, state="unknown", node="b") for name in ("db", "web")]
+    alarms = [*status.alarms, raised("why-takeover-delayed", "web", "a", group="web")]
+    (incident,) = list_incidents(replace(status, groups=groups, alarms=alarms))
+    assert incident.action.action == Action(verb="group-start", group="web")
+
+
+def test_failed_stop_is_not_attributed_to_the_node_of_a_later_failure() -> None:
+    status = status_with_lost_nodes(list("abc"), {})
+    group = status.groups[0].name
+    events = [logged("stop-failed", group, "a"), logged("resource-failed", group, "b", at=1002.0)]
+    (incident,) = list_incidents(replace(status, alarms=[raised("group-blocked", group, "a")]), events)
+    assert (incident.kind, incident.action.node) == ("stop-failed", "a")
+
+
+@pytest.mark.parametrize(
+    ("client", "delegate", "kind"),
+    [
+        ("pacemaker-controld.1", "a", "node-fenced"),
+        ("stonith_admin.1", "a", "fenced-on-request"),
+        ("stonith_admin.1", "a human", "node-confirmed-off"),
+    ],
+)
+def test_pacemakers_fencing_says_who_wanted_it(client: str, delegate: str, kind: str) -> None:
+    mon = Element("pacemaker-result")
+    history = SubElement(mon, "fence_history")
+    SubElement(history, "fence_event", target="b", origin="a", status="success", client=client, delegate=delegate)
+    (record,) = parse_fence_history(mon)
+    event = ClusterEvent(id=0, at=1001.0, node="b", code="pcmk-fenced", subject="b", text=_describe_fencing(record))
+    assert [item.kind for item in list_incidents(status_with_lost_nodes(list("abc"), {"b": 1000.0}), [event])] == [kind]
+
+
+def test_witness_cannot_forge_fencing_or_break_the_view() -> None:
+    status = with_node(status_with_lost_nodes(list("abw"), {"b": 1000.0}), "w", witness=True)
+    flood = [replace(raised("alarm-unmanaged", str(number), "w"), since=1e308) for number in range(100)]
+    forged = replace(status, node="w", at=-1e308, alarms=flood)
+    forged = with_node(forged, "w", unverified=[Message(code="health-group-down", text="")], failures=1)
+    resources = [replace(item, failcount=1) for item in status.groups[0].resources]
+    forged = replace(forged, groups=[replace(status.groups[0], resources=resources)])
+    view = merge_statuses(status, [PeerStatus(forged, status.at)])
+    assert view.groups == status.groups and len(view.nodes[2].alarms) == MAX_WITNESS_ALARMS
+    msgspec.json.decode(msgspec.json.encode(view), type=ClusterStatus)
+    incidents = list_incidents(view, [logged("fenced", "b", "w")])
+    assert [item.kind for item in incidents if item.is_contact_loss] == ["node-lost"]
+
+
 def test_any_alarm_of_a_peer_gives_an_incident_and_a_valid_alert() -> None:
     """A peer may run another release, or be a compromised witness."""
     status = status_with_lost_nodes(["node1", "node2", "node3"], {})
     for code, subject in product((*ALARMS, "alarm-of-a-later-release"), ("", "other", "node3", status.groups[0].name)):
-        alarm = Alarm(code=code, text=code, since=1.0, subject=subject, severity="critical", node="node2")
+        nested = coded("full-stop", text="x")
+        text = coded("peer-lost", node=nested, nodes=nested, resource=nested) if subject else code
+        alarm = Alarm(code=code, text=text, since=1.0, subject=subject, severity="critical", node="node2")
         observed = replace(status, nodes=[status.nodes[0], replace(status.nodes[1], alarms=[alarm]), status.nodes[2]])
         (incident,) = list_incidents(observed)
         assert incident.alarms == [alarm] and "{" not in incident.title.text + incident.action.text.text
+        action = incident.action.action
+        assert action is None or action.group or action.verb == "online", action
         table, __ = update_notifications({}, observed, [incident], 1.0)
+        msgspec.json.encode(table)
         for notification in update_notifications(table, observed, [incident], 1000.0)[1]:
             assert compose_alert(notification, observed).title == incident.title.text
 

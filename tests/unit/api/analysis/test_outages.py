@@ -59,6 +59,15 @@ def test_failover_is_dated_from_the_last_heartbeat_without_the_lost_nodes_events
     assert not outage.is_lower_bound
 
 
+@pytest.mark.parametrize("moved_at", [90.0, 99.9])
+def test_loss_of_a_node_that_has_not_reported_its_start_is_not_part_of_the_move(moved_at: float) -> None:
+    move = [event(10.0, "node2", "group-started"), event(moved_at, "node2", "moving", to="node1", why="failback")]
+    assert summarize([*move, *NODE_LOSS], RUNNING) == [
+        ("move", moved_at, moved_at, True),
+        ("node-lost", max(moved_at, 100.0 - DEADTIME_S), 101.3, True),
+    ]
+
+
 def test_blocked_failover_is_ongoing_and_unconfirmed() -> None:
     reasons = [Message(code="why-waits-for-fencing", text="confirm that node1 is off")]
     (outage,) = find_outages(NODE_LOSS[:2], status(160.0, "unknown", "node1", lost=True, reasons=reasons))
