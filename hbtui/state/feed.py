@@ -185,7 +185,8 @@ class StatusFeed:
                 if is_displayed and self._discovers:
                     self._discover_nodes(update.status.nodes)
             case EventUpdate():
-                model.store.add_events([update.event])
+                if not source.is_witness or update.event.node == source.node:  # a witness speaks only for itself
+                    model.store.add_events([update.event])
             case Disconnected():
                 source.phase, source.attempts, source.reason = "lost", update.attempt, update.text
                 source.error_code = update.code

@@ -53,6 +53,14 @@ def connect(store: StatusStore, node: str, now: float, lost: str = "", *, quorat
     return source
 
 
+def test_witness_cannot_publish_a_servers_status() -> None:
+    store = StatusStore()
+    witness = connect(store, "node3", 100.0)
+    witness.is_witness = True
+    store.publish("node3", replace(shop_status(), node="node2"), 101.0)
+    assert (witness.node, witness.received_at) == ("node3", 100.0)
+
+
 def test_source_is_dropped_as_soon_as_a_peer_reports_it_lost() -> None:
     store = StatusStore()
     node1, node2 = connect(store, "node1", 100.0), connect(store, "node2", 100.1)
