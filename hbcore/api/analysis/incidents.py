@@ -801,8 +801,8 @@ class _Narrator:
             return NextAction(text=_to_message(self._alarms[0].coded))
         if self._has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
-        if kind != "no-quorum" and (action := self._advise_on_proof()) is not None:
-            return action
+        if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:
+            return advice
         if running := [name for name in draft.lost if name not in self._silent_nodes]:
             return self._advise("repair-network", view="links", node=", ".join(running))
         if kind == "no-quorum":
