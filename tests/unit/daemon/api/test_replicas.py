@@ -17,6 +17,7 @@ from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.engine import Engine
+from hbcore.history.event_log import EventLog
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import MS, SECOND, StaleData, Timing
 from hbcore.model.effects import LogEvent
@@ -111,9 +112,11 @@ class Cluster:
         return {evaluate_health(status).state for status in self.statuses().values()}
 
     def plan(self, number: int, action: Action) -> ActionPlan:
-        """Return the plan as the API presents it. Planning uses no component other than the engine."""
+        """Return the plan as the API presents it. Planning uses only the engine, the events and the status."""
         backend = DaemonBackend.__new__(DaemonBackend)
         backend._engine = self.engine(number)
+        backend._event_log = EventLog(self.machine(number).name, None, lambda _: None)
+        backend._build_status = lambda: self.status(number)
         with mock.patch("hbcore.host.clock.now_ns", return_value=self.machine(number).now):
             return backend._make_plan(action, {})[1]
 
