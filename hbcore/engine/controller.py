@@ -83,6 +83,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
     group.lifecycle.expire_failure(now_ns)
+    if group.ownership.declined_start and state.running_node(group.name, now_ns):
+        group.ownership.declined_start = False
     _conclude_move(state, group, now_ns)
     _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)
@@ -364,6 +366,8 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         )
     ):
         group.ownership.record_pass_on(now_ns)
+        if group.name in state.constraint_index.gives_way_to and eligibility.is_eligible(state, group, now_ns):
+            group.ownership.declined_start = True
         _release(state, group, now_ns)
         group.log.add("handed-over", kind="move", to=node, why=reason)
 
@@ -376,8 +380,8 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
     pin = state.overrides.get("pin", group.name)
     if pin is None or not state.is_move_pending(group):
         return
-    now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
-    is_absent = pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS
+    now_s = state.unix_s(now_ns)
+    is_target = pin.value == state.node_name
     is_return = pins.is_returning(state.overrides, group.name)
     if is_return and not state.has_same_overrides(now_ns):
         return  # the overrides that an undo restores with this pin may arrive in another heartbeat
@@ -387,14 +391,31 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
             group.failback.hold()
     elif is_target and group.lifecycle.is_serving:
         pins.complete_move(state.overrides, pin, now_s)
-    elif (is_target and _has_fault(group) and group.phase is GroupPhase.IDLE) or (
-        group.is_owner and (is_absent or state.is_standby(pin.value))
-    ):
+    elif _has_move_failed(state, group, pin.value, now_ns) or (is_return and _stays_with_primary(state, group, now_ns)):
         pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
         if is_target and _has_fault(group) and state.pinned_node(group.name) != pin.value:
             group.log.add("pin-removed", "warning", "move")
         else:
             group.log.add("move-canceled", "warning", "move", to=pin.value)
+
+
+def _has_move_failed(state: EngineState, group: Group, target: str, now_ns: int) -> bool:
+    """True if this node is the target and has a fault, or is the owner and finds the target absent or in standby."""
+    if target == state.node_name and _has_fault(group) and group.phase is GroupPhase.IDLE:
+        return True
+    is_absent = target in state.peers and state.peers[target].state(now_ns) in ABSENT_PEER_BLOCKERS
+    return group.is_owner and (is_absent or state.is_standby(target))
+
+
+def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a colocated group serves here, and the groups that it follows run here too and are not asked to move."""
+    primaries = group.definition.together
+    if not primaries or not group.lifecycle.is_serving:
+        return False
+    return all(
+        state.running_node(name, now_ns) == state.node_name and not state.is_move_pending(state.groups[name])
+        for name in primaries
+    )
 
 
 def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> None:

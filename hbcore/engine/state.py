@@ -578,9 +578,9 @@ class EngineState:
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
     def has_same_overrides(self, now_ns: int) -> bool:
-        """True if every live peer reports the overrides that this node has."""
-        digest = self.overrides.digest()
-        return all(self.peers[name].report.overrides_digest == digest for name in self.live_peers(now_ns))
+        """True if every peer in two-way contact reports the overrides that this node has. No other may ever do so."""
+        peers = (peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY)
+        return all(peer.report.overrides_digest == self.overrides.digest() for peer in peers)
 
     def is_standby(self, node: str) -> bool:
         return self.overrides.value("mode", node) == "standby"

@@ -145,6 +145,9 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         element = meta.index_resources(cib).get(group, Element("none"))
         constraints.remove_overrides(cib, {item.get("id", "") for item in element.iter()})
 
+    def end_return(cib: Element) -> None:  # crm_resource --move replaces only its own constraint
+        undo.remove_returns(cib, group)
+
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
         "online": _end_node_mode(node, "standby", [*node_attribute, "standby", "--delete"], now),
@@ -154,8 +157,8 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         "maintenance-off": set_meta({"maintenance": "false"})
         if group
         else _end_node_mode(node, "maintenance", [*maintenance, "--delete"], now),
-        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force]),
-        "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime, *force]),
+        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force], end_return),
+        "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime, *force], end_return),
         "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime]),
         "group-unpin": CrmCommand([*resource, "--clear"], unpin_members),
         "group-clear": CrmCommand([*resource, "--clear"], unpin_members, cleanup),

@@ -145,7 +145,9 @@ def _is_valid(change: StateChange, nodes: Sequence[str]) -> bool:
         case SettingKind.PIN:
             return value in ("", *nodes)
         case SettingKind.BAN:
-            return change.subject.partition("@")[2] in nodes and value in ("", change.subject.partition("@")[2])
+            node = change.subject.partition("@")[2]
+            # With a positive score it would be a pin that evades the checks of a move or promotion.
+            return node in nodes and value in ("", node) and change.before.score <= 0
         case SettingKind.STOPPED:
             return value.lower() in _TARGET_ROLES
         case SettingKind.STANDBY | SettingKind.NODE_MAINTENANCE:
@@ -187,11 +189,11 @@ def restore_settings(cib: Element, changes: Sequence[StateChange], now: Observat
             _add_constraint(cib, f"{MOVE_ID_PREFIX}{change.subject}{RETURN_ID_SUFFIX}", change.subject, pin)
 
 
-def remove_returns(cib: Element) -> None:
-    """Remove the temporary constraints of `restore_settings`."""
+def remove_returns(cib: Element, group: str = "") -> None:
+    """Remove the temporary constraints of `restore_settings`: all of them, or that of one group."""
     for section in cib.iterfind("configuration/constraints"):
         for item in section.findall("rsc_location"):
-            if item.get("id") == f"{MOVE_ID_PREFIX}{item.get('rsc')}{RETURN_ID_SUFFIX}":
+            if item.get("id") == f"{MOVE_ID_PREFIX}{group or item.get('rsc')}{RETURN_ID_SUFFIX}":
                 section.remove(item)
 
 

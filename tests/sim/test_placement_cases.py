@@ -9,7 +9,9 @@ from msgspec.structs import replace
 
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import FenceDevice
+from hbcore.model.events import Actor, CommandReceived
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
 
@@ -41,3 +43,21 @@ def test_forecast_and_risks_agree_with_the_engine_on_fencing(has_device: tuple[b
     assert case.problems == []
     assert (step.code == "after-fencing") is any(entry.code == "fenced" for entry in case.world.log) is has_device[0]
     assert {status.groups[0].takeover for status in statuses} == {"auto" if case.locate()["mysqld0"] else "manual"}
+
+
+@pytest.mark.parametrize(("nodes", "exclusive"), [(2, False), (3, True)])
+def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exclusive: bool) -> None:
+    """Only the owner knows that the rival's failback is damped, so each server takes the other for the target."""
+    config = build_cluster(nodes, 2, nodes - 2)
+    first, second = config.resource_nodes
+    rival, group = (replace(item, exclusive=exclusive, failback=True) for item in config.groups)
+    rival = replace(rival, prefer=(first, second))
+    group = replace(group, prefer=(second, first), apart=(rival.name,))
+    case = PlacementCase(0, replace(config, groups=(rival, group)))
+    owner = case.world.machines[1]
+    case.execute(Command(CommandVerb.STANDBY, first), owner)
+    get_engine(owner).state.groups[rival.name].failback.hold()
+    plan = get_engine(owner).plan(owner.now, Command(CommandVerb.ONLINE, first))
+    owner.send_event(CommandReceived(99, plan, Actor(0)))
+    assert case.settle() == {group.name: 1}
+    assert case.locate() == {rival.name: second, group.name: first}

@@ -33,6 +33,7 @@ class Ownership(Struct):
     released: bool = False  # this node released the group, and the peer has not taken it yet
     hold_off_until_ns: int = 0  # until then the released group is reserved for the peer
     passed_on_ns: int = 0  # when ownership was last passed on while the group was stopped
+    declined_start: bool = False  # since the group last ran, this node has left its start to a node without its rivals
     start_after_seq: int = 0  # sequence number of the state write that a start waits for
     release_after_seq: int = 0  # the same for advertising a release; 0 if no release is waiting
     persist_requested_ns: int = 0  # when that state write was requested

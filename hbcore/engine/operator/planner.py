@@ -622,6 +622,8 @@ def list_misplaced_groups(state: EngineState, command: Command, now_ns: int) -> 
         pin = state.overrides.get(pins.PIN_OVERRIDE, group.name)
         if pin is None or not pin.value:
             return state.preferred_node(group) == node
+        if pins.is_returning(state.overrides, group.name):  # that pin ends when the group arrives
+            return False
         return (pin.value, pin.expires_s) == (node, _compute_pin_expiry(state, command, now_ns))
 
     if command.verb is CommandVerb.MOVE:

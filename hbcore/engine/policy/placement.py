@@ -67,7 +67,9 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
 
 
 def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node would pass a stopped group on to its target as soon as it had acquired it."""
+    """True if this node would pass a stopped group on to its target each time that it had acquired it."""
+    if group.name in state.constraint_index.gives_way_to:
+        return False  # it would do so only once
     target = find_target(state, group, now_ns)
     return target not in ("", state.node_name) and _move_toward(state, group, target, now_ns).node == target
 
@@ -86,7 +88,10 @@ def _may_belong_elsewhere(state: EngineState, group: Group, now_ns: int) -> bool
     """True if a move could begin now. Otherwise the target is not needed, which keeps a settled cluster cheap."""
     if group.definition.together:  # it moves once its primary runs elsewhere, which is a local blocker
         return False
-    if group.phase is GroupPhase.IDLE or _is_occupied(state, group, state.node_name, now_ns):
+    if group.phase is GroupPhase.IDLE:
+        # If it has come back unstarted, the nodes disagree about its rivals. Any node is then better than none.
+        return not group.ownership.declined_start
+    if _is_occupied(state, group, state.node_name, now_ns):
         return True
     wanted = target_placement.list_wanted_nodes(state, group, state.node_name)
     # The other group may be due to leave that node, but a failback waits until it has.

@@ -10,10 +10,13 @@ import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.requests.resource import DisableResource, EnableResource
-from hbcore.api.schema import Action, ActionPlan
+from hbcore.api.schema import Action, ActionPlan, ActorInfo
+from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
+from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange
 from hbcore.pacemaker import planner, snapshot, undo
+from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.status import Observation
 from hbtui.views import detail
 from hbtui.views.glyphs import UNICODE
@@ -320,3 +323,22 @@ def test_commands_are_undone_in_reverse_order(c: SteppedCluster) -> None:
         assert result.ok and read_state() == state, result
         assert c.plan(action).unchanged is not None
     assert not c.plan(Action(verb="group-restart", group="web")).undo_id
+
+
+def test_move_replaces_the_constraint_of_an_undo_that_nobody_waited_for(c: SteppedCluster) -> None:
+    async def submit(action: Action) -> None:
+        assert (await (await PacemakerBackend.create()).execute_action(action, ActorInfo())).accepted
+
+    c.start(primitive("web"))
+    move = Action(verb="group-move", group="web", node=min(set("abc") - {*c.locate("web")}))
+    assert c.execute(move).ok
+    asyncio.run(submit(Action(verb="undo", undo_id=c.undo_id)))
+    c.transition()
+    assert c.execute(move).ok and c.locate("web") == [move.node]
+
+
+def test_forged_ban_cannot_force_a_promotion(c: SteppedCluster) -> None:
+    c.start(DB)
+    node = c.locate("db", "Unpromoted")[0]
+    ban = StateChange(SettingKind.BAN, f"dbs@{node}", Setting(node, score=MAX_SCORE, promoted=True))
+    assert get_refusal(c.plan(Action(verb="undo", undo_id=encode_record(UndoRecord((ban,)))))) == "undo-invalid"

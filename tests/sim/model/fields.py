@@ -243,6 +243,7 @@ FIELDS: dict[type, FieldSpec] = {
         custom="epoch hold_off_until_ns",
         reset={
             "verified": bool,
+            "declined_start": bool,
             "acquired_by": str,
             "start_after_seq": int,
             "release_after_seq": int,

@@ -8,12 +8,15 @@ from msgspec.structs import replace
 from hbcore.api.errors import ControlError
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, decode_record, encode_record
 from hbcore.engine.engine import Engine
-from hbcore.engine.operator import planner
+from hbcore.engine.operator import pins, planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.undo import Setting, SettingKind, StateChange
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
+from tests.support.sim.placement_cases import PlacementCase
 
 
 def get_engine(sim: TwoNodeSim, number: int) -> Engine:
@@ -121,3 +124,38 @@ def test_forged_record_is_refused() -> None:
     for undo_id in ("", "a", "aé", valid[:-4], encode_record(UndoRecord((pin,)), CONFIG_PREFIX)):
         with pytest.raises(ControlError):
             decode_record(undo_id)
+
+
+def test_move_to_the_node_of_an_unfinished_undo_leaves_a_lasting_pin() -> None:
+    sim = two_groups()
+    machine, state = sim.world.machines[0], get_engine(sim, 0).state
+    pins.begin_return(state.overrides, "web", A, now_s=state.unix_s(machine.now), held=False)
+    plan = planner.pin_in_place(state, plan_on(sim, 0, Command(CommandVerb.MOVE, A, "web")), machine.now)
+    assert not plan.refused
+    machine.send_event(CommandReceived(1, plan, Actor(0)))
+    sim.run(2)
+    assert state.pinned_node("web") == A
+
+
+def test_failed_undo_leaves_no_pin_on_a_colocated_group() -> None:
+    config = build_cluster(2, 2)
+    primary, dependent = (replace(group, prefer=config.nodes, failback=False) for group in config.groups)
+    case = PlacementCase(0, replace(config, groups=(primary, replace(dependent, together=(primary.name,)))))
+    first, second = case.world.machines
+    case.execute(Command(CommandVerb.MOVE, second.name, primary.name), first)
+    first.agents[primary.name, primary.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
+    case.undo()
+    assert set(case.locate().values()) == {second.name}
+    assert first.engine is not None and not first.engine.state.pinned_node(dependent.name)
+
+
+def test_temporary_pin_is_removed_although_a_third_node_hears_nobody() -> None:
+    case = PlacementCase(0, replace(build_cluster(3), auto_failback=False))
+    first, second, _ = case.world.machines
+    (group,) = case.config.groups
+    location = StateChange(SettingKind.LOCATION, group.name, Setting(second.name), Setting(first.name))
+    case.world.network.heartbeats_cut |= {(case.config.links[0].device, source, 2) for source in (0, 1)}
+    case.settle(3)
+    case.execute(Command(CommandVerb.UNDO, restore=(location,)), first)
+    assert case.locate() == {group.name: second.name}
+    assert first.engine is not None and not first.engine.state.pinned_node(group.name)
