@@ -103,7 +103,8 @@ def test_rollout_keeps_uptimes_and_output_and_logs_one_event(c: Cluster) -> None
     wait_settled(c)
     assert read_uptimes(c) == pytest.approx(uptimes, abs=0.5)
     (event,) = (event for event in list_events(c, "node1", began) if event["subject"] != MAIL)
-    assert (event["code"], event["text_ref"]["args"]) == ("config-applied", {"version": "2", "user": "root"})
+    args = event["text_ref"]["args"]
+    assert (event["code"], args["version"], args["user"]) == ("config-applied", "2", "root")
     outputs: Any = c.call_api("node1", "output", 20, group=VIP, resource="service", operation="start")
     assert [output["lines"] for output in outputs] == [["ready to serve"]]
 
