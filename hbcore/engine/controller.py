@@ -195,7 +195,7 @@ def _is_displaced_by_fault(state: EngineState, group: Group, now_ns: int) -> boo
     preferred = state.peers.get(state.failback_node(group))
     if preferred is None or preferred.report.mode in (NodeMode.LEAVING, NodeMode.BYE):
         return False
-    has_rivals = group.name in state.constraint_index.gives_way_to
+    has_rivals = state.constraint_index.has_rivals(group.name)
     if has_rivals and not eligibility.find_move_blocker(state, preferred.name, group, now_ns):
         return False
     return not state.is_standby(preferred.name)
@@ -366,7 +366,7 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         )
     ):
         group.ownership.record_pass_on(now_ns)
-        if group.name in state.constraint_index.gives_way_to and eligibility.is_eligible(state, group, now_ns):
+        if state.constraint_index.has_rivals(group.name) and eligibility.is_eligible(state, group, now_ns):
             group.ownership.declined_start = True
         _release(state, group, now_ns)
         group.log.add("handed-over", kind="move", to=node, why=reason)

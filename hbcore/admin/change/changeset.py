@@ -209,6 +209,10 @@ class Changeset(Struct, frozen=True):
             for change in list_changes(before, after)
             if change.subject not in removed or change.before != change.after
         ]
+        for name, old_name in self.renamed_groups.items():
+            if (SettingKind.LOCATION, old_name) in before:  # its return must not override a move under the new name
+                pin = before.get((SettingKind.PIN, old_name), Setting())
+                changes.append(StateChange(SettingKind.PIN, name, pin, pin))
         return encode_record(UndoRecord(tuple(changes)))
 
     def diff_files(self) -> dict[str, list[str]]:

@@ -172,7 +172,8 @@ class Rollout:
         Raises:
             ControlError: The daemon refused, or a group still could not move after EFFECT_TIMEOUT_S.
         """
-        existing = tuple(change for change in changes if change.subject in self.groups)
+        moved = {change.subject for change in changes if change.kind is SettingKind.LOCATION} & self.groups.keys()
+        existing = tuple(change for change in changes if change.subject in moved)
         action = Action(verb=UNDO_VERB, undo_id=encode_record(UndoRecord(existing)), reason=reason)
         deadline = time.monotonic() + EFFECT_TIMEOUT_S
         while existing and (refusal := local_daemon.call(lambda client: client.execute_action(action)).plan.refusal):

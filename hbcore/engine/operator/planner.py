@@ -342,7 +342,7 @@ def _explain_move(state: EngineState, group: Group, source: str, target: str) ->
         return "plan-moves-to-healthy-node"
     if target == state.failback_node(group) and target in list_wanted_nodes(state, group, source):
         return "by-failback"
-    if group.name in state.constraint_index.gives_way_to:
+    if state.constraint_index.has_rivals(group.name):
         return "plan-moves-by-constraint"
     return "plan-moves-to-preferred"
 
@@ -1263,7 +1263,7 @@ def _select_returns(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple
         definition = group.definition
         if earlier.held or definition.failback_delay_ns or not state.config.has_auto_failback(definition):
             return False
-        if definition.together or group.name in state.constraint_index.gives_way_to:
+        if definition.together or state.constraint_index.has_rivals(group.name):
             return False
         ranking = future.rank_nodes(group)
         node = targets[group.name]

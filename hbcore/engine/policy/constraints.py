@@ -80,6 +80,10 @@ class ConstraintIndex(Struct, frozen=True):
             influences[primary].append(group.name)
         return cls(tuple(referenced), gives_way_to, {name: tuple(names) for name, names in influences.items() if names})
 
+    def has_rivals(self, name: str) -> bool:
+        """True if the group is a primary, and it or one of its dependents has an anti-colocation."""
+        return name in self.gives_way_to
+
     def find_scope(self, name: str) -> set[str]:
         """Return the group's name and those of all groups on which its placement depends, directly or not."""
         scope: set[str] = set()

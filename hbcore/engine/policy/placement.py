@@ -68,7 +68,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
 
 def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node would pass a stopped group on to its target each time that it had acquired it."""
-    if group.name in state.constraint_index.gives_way_to:
+    if state.constraint_index.has_rivals(group.name):
         return False  # it would do so only once
     target = find_target(state, group, now_ns)
     return target not in ("", state.node_name) and _move_toward(state, group, target, now_ns).node == target
@@ -127,14 +127,14 @@ def _is_primary_leaving(state: EngineState, group: Group, now_ns: int) -> bool:
 def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> Placement:
     """Return the move to the peer `target` if it may begin now, and otherwise the reason why the group stays."""
     is_wanted = target in target_placement.list_wanted_nodes(state, group, state.node_name)
-    is_idle = group.phase is GroupPhase.IDLE
-    reason: str = Blocker.APART
+    has_rivals = state.constraint_index.has_rivals(group.name)
     if is_wanted:
         reason = "pinned" if state.is_move_pending(group) else "failback"
-    elif group.name not in state.constraint_index.gives_way_to:  # a local blocker will say why it has to leave
+    elif has_rivals:
+        reason = Blocker.APART
+    else:  # a local blocker will say why it has to leave
         return Placement(state.node_name, "")
-    has_rivals = group.name in state.constraint_index.gives_way_to
-    if is_idle and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
+    if group.phase is GroupPhase.IDLE and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
         return Placement(target, reason)  # a start here would only be followed by a move
     if not is_wanted and not _is_occupied(state, group, state.node_name, now_ns):
         return Placement(state.node_name, _explain_stay(state, group, now_ns))  # until the other group has arrived
@@ -162,7 +162,7 @@ def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
     if _is_occupied(state, group, node, now_ns):
         return Blocker.APART
     code = _find_failback_delay(state, group, node, now_ns)
-    return code or (Blocker.APART if group.name in state.constraint_index.gives_way_to else "")
+    return code or (Blocker.APART if state.constraint_index.has_rivals(group.name) else "")
 
 
 def _find_failback_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:

@@ -146,7 +146,7 @@ def list_wanted_nodes(
     is_damped = state.is_failback_damped(group, holder) and group.name not in assumed.cleared
     if is_damped or not state.config.has_auto_failback(group.definition):
         return []
-    return ranking[:1] if group.name in state.constraint_index.gives_way_to else ahead
+    return ranking[:1] if state.constraint_index.has_rivals(group.name) else ahead
 
 
 def is_start_unacknowledged(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -216,12 +216,11 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
     drawbacks = {node: _list_drawbacks(state, group, node, assumed) for node in others}
     if may_stay and _is_less_healthy(state, group, holder, others, is_active=bool(location)):
         may_stay = False
-    # A group that can stay moves only to a node without drawbacks. Any other takes the best that there is.
-    tolerated = (False, False) if may_stay else min(drawbacks.values(), default=None)
-    others = [node for node in others if drawbacks[node] == tolerated]
-    if not may_stay:
+    if not may_stay:  # it takes the best that there is
+        others = [node for node in others if drawbacks[node] == min(drawbacks.values())]
         wanted = [node for node in list_wanted_nodes(state, group, "", assumed) if node in others]
         return NodeOptions(location, tuple(others), tuple(wanted))
+    others = [node for node in others if not any(drawbacks[node])]
     wanted = [
         node
         for node in list_wanted_nodes(state, group, holder, assumed)

@@ -115,6 +115,19 @@ def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
 
 
 @pytest.mark.slow
+def test_undo_of_a_rename_does_not_revert_a_later_move(c: Cluster) -> None:
+    assert c.hbctl("node1", "group", "add", SECOND, "--name", "mail", "--prefer", HOST["node1"]).code == 0
+    renamed = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD, "--yes")
+    moved = c.hbctl("node2", "group", "move", "mail", "node2", "--yes")
+    assert '"undo-changed"' in c.hbctl("node1", "undo", find_undo_id(renamed.out), "--yes", "--json").out
+    for change in (moved, renamed):
+        result = c.hbctl("node1", "undo", find_undo_id(change.out), "--yes")
+        assert result.code == 0, result
+    assert _owner(c, "node1", SECOND) == HOST["node1"]
+    _delete_group(c, SECOND)
+
+
+@pytest.mark.slow
 def test_group_that_failed_to_start_can_be_deleted(c: Cluster) -> None:
     for node in HOST:
         script = c.directory(node, "config") / "resource.d/bad"
