@@ -43,6 +43,7 @@ _COLOR_CLASSES = {
         "31",
         {
             "offline",
+            "unreachable",
             "unclean",
             "fencing",
             "failed",

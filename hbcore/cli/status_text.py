@@ -28,6 +28,7 @@ from hbcore.api.analysis.summary import (
     format_quorum,
     get_check_state,
     get_fencing_state,
+    get_node_state,
     list_addresses,
     list_fence_devices,
     list_links,
@@ -121,7 +122,8 @@ def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colori
     yield f"{state}: {incident.title.text}{age}"
     if (ack := find_joint_acknowledgment(incident.alarms, [status])) is not None:
         yield f"  {format_acknowledgment(ack)}"
-    yield f"  {format_message('incident-label-impact')} {incident.impact.text}"
+    if incident.further_impact is not None:
+        yield f"  {format_message('incident-label-impact')} {incident.further_impact.text}"
     yield f"  {format_message('incident-label-next')} {incident.action.text.text}"
     if incident.action.command:
         yield f"  $ {incident.action.command}"
@@ -253,7 +255,7 @@ def format_nodes(
     rows = [
         (
             node.name,
-            StateLabel(node.state),
+            StateLabel(get_node_state(node)),
             _format_link_count(status, node),
             _format_fencing_state(get_fencing_state(status, node), unfenced.get(node.name)),
             node.version if with_groups else "",
@@ -407,7 +409,7 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     nodes = [
         (
             node.name,
-            StateLabel(node.state),
+            StateLabel(get_node_state(node)),
             StateLabel(node.contact),
             _format_connectivity(node.connectivity),
             _format_failures(node.failures),

@@ -66,7 +66,7 @@ def _describe_step(step: OutageStep) -> str:
 def _describe_progress(failover: Outage) -> str:
     last = failover.steps[-1]
     if failover.waiting and last.kind != "fencing":
-        return format_message("tui-failover-waiting", reason=failover.waiting)
+        return failover.waiting
     return _describe_step(last)
 
 
@@ -155,7 +155,5 @@ def render_steps(failover: Outage, status: ClusterStatus, view: ViewContext) -> 
         tone = "ok" if step.kind == "running" else _PROBLEM_TONES.get(step.kind, "text")
         lines.append(render(step.at, _describe_step(step), tone))
     if failover.waiting:
-        lines.append(
-            render(status.at + view.lag, format_message("tui-failover-waiting", reason=failover.waiting), "warn")
-        )
+        lines.append(render(status.at + view.lag, failover.waiting, "warn"))
     return _shorten(lines, status)

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.client.public import get_node_state
 from hbcore.api.schema import NodeStatus
 from hbcore.messages.i18n import _
 
@@ -112,8 +113,8 @@ NODE_STYLES = {
     "joining": StateStyle("busy", "busy", "joining"),
     "unclean": StateStyle("bad", "bad", "UNCLEAN"),
     "fencing": StateStyle("fence", "alarm", "fencing"),
+    "unreachable": StateStyle("bad", "bad", "unreachable"),
 }
-_UNREACHABLE_STYLE = StateStyle("bad", "bad", "unreachable")
 CONTACT_STYLES = {
     "self": ("muted", "self"),
     "two-way": ("ok", "two-way"),
@@ -203,7 +204,5 @@ def get_state_style(styles: Mapping[str, StateStyle], state: str) -> StateStyle:
 
 
 def get_node_style(node: NodeStatus) -> StateStyle:
-    """Return the style of a node's state. A node that fell silent is not known to be off, so it is "unreachable"."""
-    if node.state == "offline" and node.contact == "lost":
-        return replace(_UNREACHABLE_STYLE, label=_(_UNREACHABLE_STYLE.label))
-    return get_state_style(NODE_STYLES, node.state)
+    """Return the style of a node's state."""
+    return get_state_style(NODE_STYLES, get_node_state(node))

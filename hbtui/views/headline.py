@@ -88,12 +88,14 @@ def render_explanation(
 ) -> list[Cell]:
     """Return the lines for the impact and the next action.
 
-    The impact is omitted if the title has all of it. `hints` has the key and label of each action for the incident.
+    The impact does not repeat the title. `hints` has the key and label of each action for the incident.
     """
     short_names = formatting.build_short_names([node.name for node in status.nodes])
-    impact = formatting.shorten_node_names(incident.impact.text, short_names)
+    lines: list[Cell] = []
+    if incident.further_impact is not None:
+        impact = formatting.shorten_node_names(incident.further_impact.text, short_names)
+        lines += _wrap_labeled("incident-label-impact", impact, glyphs, width)
     advice = formatting.shorten_node_names(incident.action.text.text, short_names)
-    lines = [] if impact in incident.title.text else _wrap_labeled("incident-label-impact", impact, glyphs, width)
     lines += _wrap_labeled("incident-label-next", advice, glyphs, width)
     keys: Cell = tuple(run for key, label in hints for run in ((f" {key}", "key"), (f" {label} ", "text")))
     if not keys:

@@ -245,7 +245,7 @@ def _tells_more(incident: Incident, fault: TimelineFault) -> bool:
     earlier = fault.incident
     if earlier.is_contact_loss and _is_fenced(earlier) != _is_fenced(incident):
         return _is_fenced(incident)
-    if earlier.is_contact_loss and _is_still_lost(earlier) and not _is_still_lost(incident):
+    if earlier.is_contact_loss and _is_returning(incident, earlier):
         return False
     if incident.state == "ok":
         return fault.until is None and not earlier.is_contact_loss
@@ -256,8 +256,16 @@ def _is_fenced(incident: Incident) -> bool:
     return any(detail.code in ("fenced", "pcmk-fenced") for detail in incident.details)
 
 
-def _is_still_lost(incident: Incident) -> bool:
-    return any(alarm.subject in incident.nodes and alarm.node not in incident.nodes for alarm in incident.alarms)
+def _is_returning(incident: Incident, earlier: Incident) -> bool:
+    """True if the lost nodes are heard again. The others notice that one by one, which looks like a network fault."""
+    reporters = _find_loss_reporters(incident)
+    is_heard = not reporters or incident.kind in ("partial-partition", "partition", "one-way")
+    return is_heard and reporters < _find_loss_reporters(earlier)
+
+
+def _find_loss_reporters(incident: Incident) -> set[str]:
+    """Return the other nodes that report the loss of the incident's nodes."""
+    return {alarm.node for alarm in incident.alarms if alarm.subject in incident.nodes} - set(incident.nodes)
 
 
 def _has_cause(incident: Incident) -> bool:

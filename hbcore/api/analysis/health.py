@@ -93,12 +93,22 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for group in status.groups:
         if group.kind == "fencing" or group.state == "started" or _is_being_applied(status, group):
             continue
-        if group.is_down:
+        if may_run_elsewhere(status, group):
+            text = coded("health-group-not-here", group=group.display_name)
+            yield _make_problem("critical", GROUP_DOWN, group.name, text)
+        elif group.is_down:
             yield _make_group_problem("critical", GROUP_DOWN, group)
         elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
+
+
+def may_run_elsewhere(status: ClusterStatus, group: GroupStatus) -> bool:
+    """True if the group is down on a side without quorum, which cannot tell whether the other nodes run it."""
+    if status.quorum.quorate or not group.is_down or group.state != "stopped":
+        return False
+    return any(node.contact in ("lost", "never", "one-way") and not node.witness for node in status.nodes)
 
 
 def _is_being_applied(status: ClusterStatus, group: GroupStatus) -> bool:

@@ -27,7 +27,14 @@ from hbcore.api.analysis.alarms import (
     IncidentView,
     get_alarm_kind,
 )
-from hbcore.api.analysis.health import WORST_FIRST, HealthProblem, HealthState, describe_alarm, find_status_problems
+from hbcore.api.analysis.health import (
+    WORST_FIRST,
+    HealthProblem,
+    HealthState,
+    describe_alarm,
+    find_status_problems,
+    may_run_elsewhere,
+)
 from hbcore.api.analysis.node_losses import OFF_STATES, TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages, format_downtime, prepare_events
 from hbcore.api.schema import Action, Alarm, ApiStruct, ClusterEvent, ClusterStatus, GroupStatus, Message
@@ -87,6 +94,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
         cause: What has happened, in a few words.
         title: `cause` and, if that fits in MAX_TITLE_CELLS, its effect on the groups. Long names are shortened.
         impact: What it means for the services.
+        further_impact: The part of `impact` that `title` does not state; null if there is none.
         details: Its health problems, the most telling first, followed by the events that belong to it.
         alarms: Its alarms, from every node that reports them.
         nodes: The nodes that have lost contact, or else the node on which the fault lies, if there is one.
@@ -101,6 +109,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
     cause: Message
     title: Message
     impact: Message
+    further_impact: Message | None
     action: NextAction
     details: list[HealthProblem] = []
     alarms: list[Alarm] = []
@@ -545,10 +554,14 @@ class _Narrator:
         story = self._tell_contact_loss() if self._draft.is_contact_loss else self._tell_fault()
         outages = self._select_outages(story)
         effect = self._describe_effect(outages)
+        impact = self._list_impact(story, effect, outages)
         if effect is not None and story.kind in ("group-down", "group-pending"):
             cause, title = self._fit_title(effect, None)  # no more is known about the cause
+            is_effect_in_title = True
         else:
             cause, title = self._fit_title(story.cause, effect)
+            is_effect_in_title = title != cause
+        further_impact = impact[1:] if is_effect_in_title else impact
         states = {finding.problem.state for finding in self._findings}
         times = [*self._list_times(story), *(item.since for item in outages)]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
@@ -559,7 +572,8 @@ class _Narrator:
             since=min(times, default=None),
             cause=_to_message(cause),
             title=_to_message(title),
-            impact=Message(code="impact", text=self._describe_impact(story, effect, outages)),
+            impact=Message(code="impact", text=join_reasons(impact)),
+            further_impact=Message(code="impact", text=join_reasons(further_impact)) if further_impact else None,
             action=story.action,
             details=self._list_details(story.events),
             alarms=self._alarms,
@@ -636,8 +650,12 @@ class _Narrator:
         for finding in self._findings:
             if finding.group in answering:
                 by_effect["answers"][finding.group] = groups[finding.group]
-            elif finding.code in UNAVAILABLE_CODES and groups[finding.group].state != "maintenance":
-                by_effect[_classify_effect(finding.code, groups[finding.group])][finding.group] = groups[finding.group]
+            elif finding.code in UNAVAILABLE_CODES:
+                group = groups[finding.group]
+                if finding.code == GROUP_OWNER_LOST or may_run_elsewhere(self._status, group):
+                    by_effect["unknown"][group.name] = group
+                elif group.state != "maintenance":
+                    by_effect[group.state if group.state in _EFFECTS else "down"][group.name] = group
         for effect, affected in by_effect.items():
             if len(affected) > 1:
                 return _Phrase(f"effect-{effect}-many", values={"count": len(affected)})
@@ -652,7 +670,8 @@ class _Narrator:
             return _Phrase("effect-was-down-many", values=values)
         return _Phrase("effect-was-down", {"group": [groups[longest.group].display_name]}, values)
 
-    def _describe_impact(self, story: _Story, effect: _Phrase | None, outages: Sequence[Outage]) -> str:
+    def _list_impact(self, story: _Story, effect: _Phrase | None, outages: Sequence[Outage]) -> list[str]:
+        """Return the clauses of the impact, beginning with `effect` if there is one."""
         parts = [effect.format()] if effect is not None else []
         is_interrupted = not self._codes.isdisjoint(UNAVAILABLE_CODES)
         affected = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
@@ -660,7 +679,10 @@ class _Narrator:
             group = self._cluster.groups[affected.pop()]
             if group.state == "started" and group.node:
                 is_restart = any(item.source == item.destination == group.node for item in outages)
-                parts.append(coded("impact-restarted" if is_restart else "impact-runs-on", node=group.node))
+                code = "impact-restarted" if is_restart else "impact-runs-on"
+                parts.append(coded(code, group=group.display_name, node=group.node))
+            elif group.state == "maintenance" and GROUP_OWNER_LOST in self._codes:
+                parts.append(coded("impact-maintenance", group=group.display_name))
             elif group.reasons and group.state != "starting" and story.kind in _UNEXPLAINED_OUTAGE_KINDS:
                 parts.append(group.reasons[0].coded)
         elif not parts and self._cluster.is_serving and story.impact not in ("clients", "data", "unknown"):
@@ -671,7 +693,7 @@ class _Narrator:
                 parts.append(coded("impact-no-standby"))
             elif story.impact != "none" or not parts:
                 parts.append(coded(f"impact-{story.impact}"))
-        return join_reasons(parts or [coded("impact-no-failover")])
+        return parts or [coded("impact-no-failover")]
 
     # -- Loss of contact -----------------------------------------------------------------------------------------------
 
@@ -813,6 +835,9 @@ class _Narrator:
             group = self._cluster.groups[deferred[0]]
             action = Action(verb="group-start", group=group.name)
             return self._advise("start-group", action=action, node=node, group=group.display_name)
+        held = [item.group for item in self._findings if item.code == "maintenance-owner-lost" and item.group]
+        if held and all(map(self._cluster.is_known_off, draft.lost)):
+            return self._advise("start-or-resume", node=node, group=self._cluster.groups[held[0]].display_name)
         if kind == "node-fencing":
             return self._advise("await-fencing", view="events", node=node)
         is_off = kind in ("node-fenced", "fenced-on-request", "stop-fenced-unnamed", "node-confirmed-off")
@@ -952,10 +977,3 @@ def _list_named_nodes(finding: _Finding) -> list[str]:
     """Return the nodes that the finding's text names, or else the one that reports it."""
     nodes = _get_name(finding.problem.coded, "nodes") or finding.node
     return nodes.split(", ") if nodes else []
-
-
-def _classify_effect(code: str, group: GroupStatus) -> str:
-    """Return the entry of _EFFECTS for a group that has one of the UNAVAILABLE_CODES."""
-    if code == GROUP_OWNER_LOST:
-        return "unknown"
-    return group.state if group.state in _EFFECTS else "down"

@@ -48,6 +48,11 @@ def format_instances(group: GroupStatus) -> str:
     return f"{count}, {format_message('pcmk-no-primary')}" if group.promoted_max else count
 
 
+def get_node_state(node: NodeStatus) -> str:
+    """Return a node's state for display. A node that fell silent is not known to be off, so it is "unreachable"."""
+    return "unreachable" if node.state == "offline" and node.contact == "lost" else node.state
+
+
 def get_address(resource: ResourceStatus) -> str:
     """Return the virtual IP address that a resource manages, or "" if it is another kind of resource."""
     if resource.agent == "address":

@@ -39,6 +39,7 @@ from hbcore.api.analysis.summary import (
     get_address,
     get_check_state,
     get_fencing_state,
+    get_node_state,
     list_addresses,
     list_links,
 )
@@ -133,6 +134,7 @@ __all__ = [
     "get_check_state",
     "get_config_dir",
     "get_fencing_state",
+    "get_node_state",
     "is_secret_name",
     "list_addresses",
     "list_incidents",

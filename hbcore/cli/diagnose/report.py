@@ -224,7 +224,7 @@ def _format_action_items(timeline: FaultTimeline) -> Iterator[str]:
     """Yield the next action for each current incident, the most urgent first."""
     for incident in timeline.incidents:
         action = incident.action
-        code = "report-action-command" if action.command else "report-action"
+        code = "report-action" if action.command in ("", "hbctl report") else "report-action-command"
         advice = _ensure_full_stop(action.text.text)
         yield format_message(code, cause=incident.cause.text, advice=advice, command=action.command)
 

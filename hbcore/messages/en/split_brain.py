@@ -10,7 +10,7 @@ MESSAGES: dict[str, str] = {
     # Alarms
     "split-brain-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Both are writing; data is at risk",
     "split-brain-non-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Clients may reach either node",
-    "split-partition": "PARTITION: {sides} are up but cannot communicate",
+    "split-partition": "PARTITION: {sides} are up but disconnected",
     "split-separator": " | ",
     "split-partial-partition": "{node} and {other} cannot reach each other, although other nodes reach both",
     "split-one-way": "{node} receives no heartbeats from {other}. The opposite direction works",

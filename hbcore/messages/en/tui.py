@@ -72,7 +72,6 @@ MESSAGES: dict[str, str] = {
     "tui-failover-restarted": "{groups} restarted on {node}",
     "tui-failover-down": "down {duration}",
     "tui-failover-down-up-to": "down up to {duration}",
-    "tui-failover-waiting": "pending: {reason}",
     "tui-failover-groups": Plural("{count} group", "{count} groups"),
     "tui-failover-more": Plural("{count} more group is not running yet", "{count} more groups are not running yet"),
     "tui-step-last-heartbeat": "last heartbeat from {node}",

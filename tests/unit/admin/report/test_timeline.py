@@ -87,6 +87,19 @@ def test_fenced_node_is_one_fault_as_the_serving_side_saw_it(histories: list[Nod
     assert [(outage.since, outage.until) for outage in timeline.planned_outages] == [(1201, 1202)]
 
 
+def test_node_that_the_others_hear_again_one_by_one_was_still_lost() -> None:
+    def view(*reporters: str) -> ClusterStatus:
+        status = status_from(NODE2, "two-way" if NODE2 not in reporters else "lost")
+        lost = alarm("alarm-lost-node", 1100, NODE1)
+        third = replace(status.nodes[1], name="node3", contact="two-way")
+        alarms = [replace(lost, node=reporter) for reporter in reporters]
+        return replace(status, nodes=[*status.nodes, third], alarms=alarms)
+
+    snapshots = [(1000.0, view()), (1101.0, view(NODE2, "node3")), (1200.0, view("node3")), (1200.1, view())]
+    (fault,) = build_report([NodeHistory(NODE2, snapshots)])[0].faults
+    assert fault.incident.kind == "node-lost"
+
+
 def test_timeline_includes_faults_that_reach_into_the_period_and_omits_earlier_ones() -> None:
     for since, count in ((1150, 1), (1500, 0)):
         assert len(build_timeline([SURVIVOR_HISTORY], PARTITION_EVENTS, status_from(NODE2), since, END).faults) == count

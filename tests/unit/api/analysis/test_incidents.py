@@ -150,6 +150,42 @@ def test_failed_stop_keeps_its_key_through_fencing_and_is_told_after_the_nodes_r
     assert cluster.list_incidents(1, later_s=REPAIRED_RETENTION_S) == []
 
 
+def test_further_impact_leaves_out_only_what_the_title_states() -> None:
+    cluster = Cluster()
+    cluster.sim.machines[0].kill_services()
+    cluster.sim.run(12)
+    (incident,) = cluster.list_incidents(1)
+    effect = incident.title.text.removeprefix(incident.cause.text)
+    assert incident.further_impact is not None and effect
+    assert f"; {incident.impact.text}" == f"{effect}; {incident.further_impact.text}"
+
+
+def test_node_without_quorum_does_not_say_that_the_other_sides_group_is_down() -> None:
+    cluster = Cluster()
+    isolated = cluster.sim.machines[2]
+    isolated.power_off()
+    cluster.sim.network.firewalled.add(2)
+    isolated.can_boot = True
+    isolated.boot()
+    cluster.sim.run(5)  # within initdead, so it has not heard of an owner
+    status = status_of(isolated)
+    assert status is not None and list(cluster.sim.active_nodes(GROUP)) == [0]
+    (incident,) = check_incidents(status)
+    assert format_message("effect-unknown", group=GROUP) in incident.impact.text
+    assert format_message("health-group-not-here", group=GROUP) in [detail.text for detail in incident.details]
+
+
+def test_group_in_maintenance_on_a_lost_node_is_the_effect() -> None:
+    cluster = Cluster()
+    assert cluster.sim.machines[0].run_command("maintenance-on", "", GROUP) == ""
+    cluster.sim.run(2)
+    cluster.sim.machines[0].power_off()
+    cluster.sim.run(8)
+    incident = cluster.list_incidents(1)[0]
+    assert format_message("effect-unknown", group=GROUP) in incident.impact.text
+    assert format_message("impact-maintenance", group=GROUP) in incident.impact.text
+
+
 def status_with_lost_nodes(names: list[str], lost_since: dict[str, float]) -> ClusterStatus:
     nodes = [NodeStatus(name=name, state="online", contact="two-way") for name in names]
     nodes = [replace(node, state="offline", contact="lost") if node.name in lost_since else node for node in nodes]

@@ -225,7 +225,7 @@ def test_partitions_are_listed_majority_first_and_fencing_targets_the_minority()
         (("d", "e"), False),
     ]
     (alarm,) = build_split_brain_alarms(client.all, client.found, client.views["a"])
-    assert alarm.text == "PARTITION: a, b, c | d, e are up but cannot communicate" and alarm.severity == "critical"
+    assert alarm.text == "PARTITION: a, b, c | d, e are up but disconnected" and alarm.severity == "critical"
     assert "Keep a, b, c running" in recommend_survivor(client.all, client.found)[1]
     fence = next(option for option in list_recovery_options(client.all, client.found) if option.action is not None)
     assert fence.action is not None and fence.action.node in ("d", "e") and fence.via_node == "a"
