@@ -152,10 +152,13 @@ def _summarize_output(output: OperationOutput, shorten: Callable[[str], str]) ->
     return summary + exit_text, "bad" if output.outcome in ("failed", "unknown") else "strong"
 
 
-def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], str]) -> Lines:
-    """Return the output of resource operations, newest first. `shorten` abbreviates a node name."""
+def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], str], first_node: str = "") -> Lines:
+    """Return the output of operations: those on `first_node`, then the rest, each newest first.
+
+    `shorten` abbreviates a node name.
+    """
     lines: Lines = []
-    for output in sorted(outputs, key=lambda run: -run.at):
+    for output in sorted(outputs, key=lambda run: (run.node != first_node, -run.at)):
         duration = formatting.format_latency(output.duration_ms)
         lines.append(
             (

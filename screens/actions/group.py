@@ -47,11 +47,15 @@ def open_output(app: BaseApp) -> None:
         open_logs(app, group.name, app.model.selected_resource() or "")
 
 
-def open_logs(app: BaseApp, group_name: str, resource: str) -> None:
-    """Show the logs of a resource or, if the group has none of that name, of all its resources and hooks."""
+def open_logs(app: BaseApp, group_name: str, resource: str, first_node: str = "") -> None:
+    """Show the logs of a resource or, if the group has none of that name, of all its resources and hooks.
+
+    The operations on `first_node` come first.
+    """
     groups = app.model.status.groups if app.model.status else []
     members = [member.name for group in groups if group.name == group_name for member in group.resources]
-    app.open_page(OutputPage(app.model, group_name, [resource] if resource in members else [*members, HOOKS_RESOURCE]))
+    resources = [resource] if resource in members else [*members, HOOKS_RESOURCE]
+    app.open_page(OutputPage(app.model, group_name, resources, first_node))
 
 
 # -- Conditions --------------------------------------------------------------------------------------------------------

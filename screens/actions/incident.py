@@ -52,7 +52,7 @@ def _is_listed(app: BaseApp) -> bool:
 def inspect(app: BaseApp) -> None:
     step = _get_next_action(app)
     if step.view == "logs":
-        open_logs(app, step.group, step.resource)
+        open_logs(app, step.group, step.resource, step.node)
     else:
         app.show_tab(_TAB_IDS[step.view])
 

@@ -20,10 +20,11 @@ MAX_JOURNAL_LINES = 500
 class OutputPage(TextView):
     POLL_INTERVAL_S = 2.0
 
-    def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:
+    def __init__(self, model: AppModel, group: str, resources: Sequence[str], first_node: str = "") -> None:
         name = resources[0] if len(resources) == 1 else model.display_names.get(group, group)
         super().__init__(model, format_message("tui-output-title", name=name))
         self.group, self.resources = group, resources
+        self._first_node = first_node
         self.output_lines: detail.Lines = [((format_message("tui-output-loading"), "muted"),)]
         self._follower = JournalFollower(group, resources, self._ask_node)
         self._journal_lines: deque[Cell] = deque(maxlen=MAX_JOURNAL_LINES)
@@ -35,7 +36,7 @@ class OutputPage(TextView):
         self._add_excerpts(excerpts)
         if self.model.source.supports("output"):
             outputs = [output for name in self.resources for output in await client.get_output(self.group, name)]
-            self.output_lines = detail.render_output(outputs, self.model.shorten_names)
+            self.output_lines = detail.render_output(outputs, self.model.shorten_names, self._first_node)
         else:
             self.output_lines = [] if excerpts else [((format_message("output-unsupported"), "muted"),)]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import math
 
 import msgspec
@@ -14,14 +15,24 @@ from rich.cells import cell_len
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS
 from hbcore.api.analysis.summary import count_links
 from hbcore.api.client.public import format_applying, list_incidents
-from hbcore.api.schema import CheckStatus, ClusterEvent, ClusterStatus, ConfigProgress, GroupStatus, PlannedEffect
+from hbcore.api.schema import (
+    CheckStatus,
+    ClusterEvent,
+    ClusterStatus,
+    ConfigProgress,
+    GroupStatus,
+    OperationOutput,
+    PlannedEffect,
+)
+from hbcore.cli.render import Colorizer
+from hbcore.cli.status_text import format_nodes
 from hbtui.data import filter
 from hbtui.data.latency_history import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries
 from hbtui.data.node_views import IncidentEntry
 from hbtui.data.store import StatusSource
 from hbtui.state.operation import is_effect_done
 from hbtui.views import detail, events, formatting, header, headline, overview
-from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
+from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, get_node_style, select_glyphs
 from hbtui.views.rows import Cell, Row, ViewContext
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
@@ -372,3 +383,28 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
 def test_stale_status_is_unknown() -> None:
     dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
     assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
+
+
+def test_output_from_the_incidents_node_comes_first() -> None:
+    failed = OperationOutput(
+        group="g",
+        resource="r",
+        operation="start",
+        outcome="failed",
+        exit_code=1,
+        detail="",
+        at=1.0,
+        duration_ms=1.0,
+        lines=["why"],
+        node=NODE1,
+    )
+    outputs = [failed, replace(failed, at=2.0, node=NODE2, lines=["later"])]
+    assert "later" in detail.render_output(outputs, str)[1][0][0]
+    assert "why" in detail.render_output(outputs, str, NODE1)[1][0][0]
+
+
+def test_hbctl_and_the_tui_name_a_silent_nodes_state_alike() -> None:
+    status = lose_first_node(shop_status())
+    silent = replace(status.nodes[0], state="offline", contact="lost")
+    row = format_nodes(status, [silent], Colorizer(io.StringIO()))[1]
+    assert get_node_style(silent).label == row.split()[1] != silent.state
