@@ -170,8 +170,7 @@ async def test_headline_explains_the_worst_incident_and_offers_its_next_action()
         incident = tui.app.model.incidents.entries[0].incident
         await tui.shows(incident.title.text)
         text = " ".join(tui.text.split())
-        assert incident.further_impact is not None and incident.further_impact.text in text
-        assert incident.action.text.text in text
+        assert incident.impact.text in text and incident.action.text.text in text
         await tui.press("f")
         await tui.until(lambda: isinstance(tui.app.screen, ConfirmDialog))
         assert isinstance(tui.app.screen, ConfirmDialog) and tui.app.screen.operation.command == incident.action.action
