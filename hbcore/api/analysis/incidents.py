@@ -109,7 +109,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
     cause: Message
     title: Message
     impact: Message
-    further_impact: Message | None
+    further_impact: Message | None = None
     action: NextAction
     details: list[HealthProblem] = []
     alarms: list[Alarm] = []
