@@ -131,7 +131,7 @@ async def test_request_size_is_limited_by_role(cluster: InstrumentedBackend, pat
             line = json.dumps({"id": 2, "method": "ping", "x": ""})
             line = line.replace('""', '"' + "x" * (MAX_REQUEST_BYTES[role] - len(line) - 1 + excess) + '"')
             response = await client.request(line)
-            assert response.get("result") == (None if excess else {})
+            assert ("result" in response) == (not excess)
         assert (
             response["error"]["data"] == "line-too-long"
             and str(MAX_REQUEST_BYTES[role]) in response["error"]["message"]

@@ -14,6 +14,7 @@ import pytest
 
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.script import ScriptRun
+from hbcore.api.analysis.alarms import AlarmSeverity, make_alarm
 from hbcore.daemon.api.replicas import add_replica_alarms, classify_replica
 from hbcore.daemon.drivers import drbd as driver_module
 from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -91,10 +92,13 @@ class Host:
     def alarms(self) -> dict[str, str]:
         """The severity of each alarm, by code."""
         alarms: dict[str, str] = {}
-        state, details = self.node.engine.state, self.driver.list_details()
-        add_replica_alarms(
-            state, self.node.group, details, self.node.now, lambda *args, **_: alarms.update({args[0]: args[2]})
-        )
+
+        def record(
+            code: str, subject: str, since_ns: int = 0, severity: AlarmSeverity | None = None, /, **args: str
+        ) -> None:
+            alarms[code] = make_alarm(code, "", 0.0, severity=severity).severity
+
+        add_replica_alarms(self.node.engine.state, self.node.group, self.driver.list_details(), self.node.now, record)
         return alarms
 
     def edit_state(self, old: str, new: str) -> None:
