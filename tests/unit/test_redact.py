@@ -16,6 +16,7 @@ from hbcore.redact import KNOWN_SECRETS, find_secrets, mask_config_line, mask_se
         "GRANT ALL TO app IDENTIFIED BY 'SECRET'",
         "https://operator:SECRET@host/hook",
         "api_token=SECRET",
+        '{"user": "app", "password": "a SECRET"}',
         "/etc/app/db.password: SECRET",
         "1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615",
         "snmp community = SECRET",
