@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from functools import cache
 from itertools import dropwhile
 
 from msgspec.structs import replace
@@ -933,7 +934,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if command.ignore_arp:
         warnings.append(("ignore-arp-warning", (("node", command.node),)))
         overrides.append((IGNORE_ARP_OVERRIDE, command.node, incarnation, 0))
-    if state.uses_majority:  # the vote decides where the groups start
+    if state.uses_majority:  # the command does not wait for the vote that starts the groups
+        steps += _forecast_unblocked_starts(state, command.node, now_ns)
         for name, blocker, node in _list_replica_obstacles(state, command.node, now_ns):
             if node != state.node_name:  # its heartbeats do not tell whether it only waits for this confirmation
                 warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
@@ -982,6 +984,26 @@ def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
             raise CommandRefusedError("fence-vip-responds", node=node, group=group.name, ip=base_ips)
         if state.uses_majority and _is_first_probe_pending(state, group, node, now_ns):
             raise CommandRefusedError("fence-probing", node=node)
+
+
+def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) -> list[PlanStep]:
+    """Return the starts of the groups that only wait for proof that `lost_node` is off, and of their dependents."""
+    voters = quorum.two_way_nodes(state, now_ns)
+    targets = place_groups(state, now_ns)
+
+    @cache
+    def will_start(name: str) -> bool:
+        group = state.groups[name]
+        if not targets[name] or state.running_node(name, now_ns) or not quorum.can_elect(state, group, voters):
+            return False
+        if group.frozen or group.takeover_delayed or eligibility.find_replica_obstacle(state, group, now_ns):
+            return False
+        holders = {peer.name for peer in state.silent_holders(group, now_ns) if not state.is_down(peer, group, now_ns)}
+        prerequisites = (*group.definition.after, *group.definition.together)
+        awaited = [other for other in prerequisites if not state.running_node(other, now_ns)]
+        return bool(holders or awaited) and holders <= {lost_node} and all(map(will_start, awaited))
+
+    return [PlanStep("start", name, target) for name, target in targets.items() if will_start(name)]
 
 
 def _list_replica_obstacles(state: EngineState, lost_node: str, now_ns: int) -> list[tuple[str, str, str]]:

@@ -258,9 +258,34 @@ def test_operator_confirmation_unblocks_a_group_without_a_fence_device() -> None
         sim.node(number).boot()
     sim.run(16)
     assert sim.owners(DATABASE) == []
+    assert list_previewed_starts(sim, "node1") == {DATABASE: "node2"}
     assert sim.node(3).run_command("fence", "node1") == ""
     sim.run(2)
     assert sim.owners(DATABASE) == ["node2"]
+
+
+def list_previewed_starts(sim: MajoritySim, lost_node: str) -> dict[str, str]:
+    """Return the node of each group that node3's preview of `fence confirm` starts."""
+    machine = sim.node(3)
+    assert machine.daemon is not None
+    plan = machine.daemon.engine.plan(machine.now, Command(CommandVerb.FENCE, node=lost_node))
+    assert not plan.refused
+    return {step.subject: step.node for step in plan.steps if step.kind == "start"}
+
+
+def test_confirmation_previews_only_the_starts_that_it_causes() -> None:
+    config = build_cluster(5, 2, exclusive_groups=1)
+    first, second = sorted(config.groups, key=lambda group: not group.exclusive)
+    sim = MajoritySim(replace(config, groups=(first, replace(second, after=(first.name,)))))
+    assert sim.owners(first.name) == ["node2"]
+    for number in (2, 1):
+        sim.node(number).power_off()
+        sim.run(8)
+    assert not list_previewed_starts(sim, "node1")
+    previewed = list_previewed_starts(sim, "node2")
+    assert sim.node(3).run_command("fence", "node2") == ""
+    sim.run(5)
+    assert {name: [node] for name, node in previewed.items()} == {g.name: sim.owners(g.name) for g in (first, second)}
 
 
 def test_split_brain_after_a_false_confirmation_ends_when_the_node_returns() -> None:
