@@ -21,6 +21,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support import programs
+from tests.support.api.sshd import SKIP_BASHRC
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, alarms, event_codes, peer_contact, reset_cluster, until
 from tests.support.paths import ROOT
@@ -30,13 +31,14 @@ pytestmark = pytest.mark.system
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f706156b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 DISABLE_BOOT_SERVICES = "cd /etc && rm -f rc[2-5].d && mkdir rc2.d rc3.d rc4.d rc5.d"
-SSHD = """Port 22
+SSHD = f"""Port 22
 PidFile none
 HostKey /var/log/ssh/host
 AuthorizedKeysFile /var/log/ssh/key.pub
 StrictModes no
 UsePAM no
 PermitRootLogin prohibit-password
+SetEnv {SKIP_BASHRC}
 """
 SSH = """User root
 IdentityFile /var/log/ssh/key

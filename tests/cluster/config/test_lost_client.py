@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.api.sshd import SKIP_BASHRC
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
@@ -30,6 +31,7 @@ mkdir -p /run/sshd {DIR}
 cd {DIR}
 for key in host id; do ssh-keygen -q -t ed25519 -N '' -f $key; done
 printf '%s\\n' 'HostKey {DIR}/host' 'AuthorizedKeysFile {DIR}/id.pub' 'StrictModes no' 'UsePAM no' > sshd_config
+echo 'SetEnv {SKIP_BASHRC}' >> sshd_config
 echo "echo \\$\\$ >> {DIR}/pids; exec $(command -v sshd || echo /usr/sbin/sshd) -i -f {DIR}/sshd_config" > connect
 echo "remote $(cat host.pub)" > known_hosts
 printf '%s\\n' 'ProxyCommand sh {DIR}/connect' 'IdentityFile {DIR}/id' 'UserKnownHostsFile {DIR}/known_hosts' > config

@@ -26,6 +26,9 @@ from tests.support.cluster.queries import until
 from tests.support.paths import ROOT
 
 USER = getpass.getuser()
+# bash reads ~/.bashrc for a remote command, unless it is nested. A test that kills a session must not interrupt the
+# user's own startup code: pyenv, for example, then leaves a lock behind, for which every later session waits.
+SKIP_BASHRC = "SHLVL=1"
 TIMEOUT_S = 60.0  # generous, because only a failing test waits this long
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 
@@ -94,6 +97,7 @@ class SshNode:
             f"HostKey {self.dir}/host\n"
             f"AuthorizedKeysFile {self.dir}/authorized_keys\nStrictModes no\nUsePAM no\n"
             "PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitRootLogin prohibit-password\n"
+            f"SetEnv {SKIP_BASHRC}\n"
         )
         sshd = programs.find_program("sshd")
         assert sshd is not None
