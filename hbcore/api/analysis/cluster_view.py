@@ -218,6 +218,10 @@ class _GroupMerger:
         own = self._find_group(owner.status, group.name)
         if own is None or not _is_same_state(own, group):
             return group
+        # The nodes finish a change at different moments, and only the owner knows whether its blocker is a step of one.
+        applying = owner.status.applying
+        is_excused = applying is not None and group.name in applying.groups
+        blocker = None if is_excused else own.failover_blocker
         return replace(
             group,
             resources=[
@@ -227,7 +231,7 @@ class _GroupMerger:
             reasons=own.reasons,
             since=owner.to_optional_local_time(own.since),
             failback=own.failback,
-            failover_blocker=own.failover_blocker or group.failover_blocker,
+            failover_blocker=blocker or group.failover_blocker,
         )
 
     def _merge_resource(self, known: ResourceStatus, reported: ResourceStatus, owner: PeerStatus) -> ResourceStatus:

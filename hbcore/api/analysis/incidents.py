@@ -881,7 +881,7 @@ class _Narrator:
             "resource": [resource],
             "node": nodes or [lead.node or lead.problem.subject or self._status.node],
             "group": [group.display_name if group is not None else lead.problem.subject],
-            "subject": list(dict.fromkeys(item.problem.subject for item in alike)),
+            "subject": list(dict.fromkeys(self._get_subject(item) for item in alike)),
             "device": [get_argument(lead.problem.coded, "device") or "-"],
             "code": [lead.code],
         }
@@ -895,6 +895,12 @@ class _Narrator:
         if lead.code == "split-brain-non-exclusive":
             impact = "clients"  # such a group has no data to corrupt
         return _Story(kind, _Phrase(f"incident-{kind}", names), impact, action, nodes)
+
+    def _get_subject(self, finding: _Finding) -> str:
+        """Return the finding's subject, which is named as everywhere else if it is a group."""
+        if finding.group and finding.group == finding.problem.subject:
+            return self._cluster.groups[finding.group].display_name
+        return finding.problem.subject
 
     def _is_recovering(self, failure: ClusterEvent | None) -> bool:
         """True if the group has not run since that failure."""

@@ -8,7 +8,17 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.cluster_view import PeerStatus, list_duplicates, merge_statuses
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import Alarm, ClusterStatus, FenceDeviceStatus, GroupState, Message, NodeStatus, Quorum
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.schema import (
+    Alarm,
+    ClusterStatus,
+    ConfigProgress,
+    FenceDeviceStatus,
+    GroupState,
+    Message,
+    NodeStatus,
+    Quorum,
+)
 from tests.support.tui.memory_cluster import healthy_status, make_group
 
 NODES = ("node1", "node2", "node3")
@@ -131,3 +141,14 @@ def test_fence_device_that_fails_from_one_node_fails_in_every_view() -> None:
     statuses = [replace(status_of(node), fence_devices=found) for node, found in zip(NODES, results, strict=True)]
     for order in permutations(statuses):
         assert merge(*order).fence_devices == [failing]
+
+
+def test_failover_blocker_that_the_owner_attributes_to_a_change_is_no_fault() -> None:
+    owner = status_of("node1")
+    (group,) = owner.groups
+    owner = replace(owner, groups=[replace(group, failover_blocker=Message(code="failover-no-standby", text="none"))])
+    view = merge(status_of("node2"), owner)
+    assert evaluate_health(view).state == "warning"
+    assert group.name not in list_incidents(replace(view, groups=[replace(view.groups[0], title="shop")]))[0].title.text
+    applying = ConfigProgress(version=2, done=2, total=3, groups=[group.name])
+    assert evaluate_health(merge(status_of("node2"), replace(owner, applying=applying))).state == "ok"
