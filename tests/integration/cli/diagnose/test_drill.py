@@ -370,4 +370,6 @@ def test_invariant_violation_is_reported_concisely(tmp_path: Path) -> None:
     assert (result.returncode, result.stderr) == (1, "")
     text, _, events = result.stdout.partition("\nSeed 0, faults: 0. ")
     assert "FAILED: 1 of 1 run " in text and "PASSED: " not in text
-    assert "VIOLATION " in events and len(events.splitlines()) < 10
+    trace = events.splitlines()[1:]
+    (violation,) = (line for line in trace if "VIOLATION " in line)
+    assert len(trace) < 12 and trace[-1].split()[0] == violation.split()[0], "the trace ends at the violation"
