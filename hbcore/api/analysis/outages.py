@@ -54,6 +54,7 @@ StepKind = Literal[
 
 MAX_REACTION_S = 120.0  # a failure or a loss that ended longer ago than this is not the cause of an outage
 MAX_TRANSITION_GAP_S = 30.0  # with Pacemaker, a longer pause between a stop and a start means that it was left stopped
+MAX_EVENT_LEAD_S = 60.0  # how much newer than the status an event can be
 MAX_STEPS = 100  # of one outage; a group may fail to start again and again
 
 FENCE_KINDS = ("fencing", "fence-failed", "fenced")
@@ -180,8 +181,10 @@ def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[
         status: The current status. It also supplies the deadtime, and the groups of Pacemaker's resources.
     """
     replay = _Replay(status)
+    # An event from before the clock was set back would sort after newer ones, and end their outage days later.
+    past = (event for event in prepare_events(events, status) if event.at <= status.at + MAX_EVENT_LEAD_S)
+    steps = replay.convert_events(past)
     # Pacemaker's times are whole seconds, within which a stop precedes a start.
-    steps = replay.convert_events(prepare_events(events, status))
     for step in sorted(steps, key=lambda step: (step.at, step.kind in START_KINDS)):
         replay.add(step)
     return replay.list_outages()

@@ -11,6 +11,7 @@ import json
 import shutil
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -38,6 +39,12 @@ def two(tmp_path: Path) -> Iterator[UmlCluster]:
         (config / "authkeys").chmod(0o600)
     with UmlCluster(("one", "two"), tmp_path, VIP) as machines:
         yield machines
+
+
+def read_measured_downtime_ms(two: UmlCluster, name: str) -> float:
+    """Return the downtime in a node's preview of a move; 0 until it has the events of both nodes."""
+    move = json.loads(two.run(name, "python -m hbcore.cli.hbctl standby one --dry-run --json"))["effects"][0]
+    return float(move["outage_ms"]) if move["is_measured"] else 0.0
 
 
 @pytest.mark.slow
@@ -69,8 +76,7 @@ def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
     two.wait_served("one", 60)
     until(lambda: "clock-differs" in two.event_codes("one"), 60)
     for name in ("one", "two"):  # the failback is measured across clocks that are days apart
-        move = json.loads(two.run(name, "python -m hbcore.cli.hbctl standby one --dry-run --json"))["effects"][0]
-        assert move["is_measured"] and move["outage_ms"] < 30_000, (name, move)
+        assert until(partial(read_measured_downtime_ms, two, name), 60) < 30_000, name
     two.run("two", "date -s '+4 days'")
     two.power_off("one")
     two.wait_served("two", 30)

@@ -108,7 +108,13 @@ def test_move_is_measured_on_one_clock(offset_s: float, was_always_wrong: bool) 
     ]
     events = [replace(item, id=number) for number, item in enumerate(events)]
     assert len(log.events) == 1
-    assert [round(item.downtime_s or 0) for item in find_outages([*events, *log.events], RUNNING)] == [3, 2]
+    outages = find_outages([*events, *log.events], replace(RUNNING, at=now + 3))
+    assert [round(item.downtime_s or 0) for item in outages] == [3, 2]
+
+
+def test_event_from_before_the_clock_was_set_back_ends_no_outage() -> None:
+    events = [event(90_000.0, "node2", "group-started"), event(4990.0, "node1", "moving", to="node2", why="pinned")]
+    assert summarize(events, status(5000.0, "starting", "node2")) == [("move", 4990.0, None, False)]
 
 
 def test_recovery_restart_and_stop_are_outages_and_an_ignored_failure_is_none() -> None:
