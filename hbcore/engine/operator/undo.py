@@ -35,6 +35,9 @@ CLEANUP_STEPS = frozenset({"plan-failures-cleared", "plan-node-failures-cleared"
 
 def is_undoable(plan: CommandPlan) -> bool:
     """True if the plan's whole effect follows from overrides that can be restored, unlike fencing or a cleanup."""
+    started = {step.subject for step in plan.steps if step.kind == "start"}
+    if plan.command.verb is CommandVerb.START and started - {plan.command.group}:
+        return False  # the groups that were waiting for this one would go on running without it
     kinds = {kind for kind, _, _, _ in plan.overrides}
     if plan.command.verb is CommandVerb.CLEAR and CLEANUP_STEPS.isdisjoint(step.code for step in plan.steps):
         kinds.discard("clear")  # it only removes a pin or resumes failback

@@ -314,6 +314,7 @@ def test_httpd_script_follows_lsb_conventions(lab: Cluster) -> None:
     code, output = run_script("status")
     assert code == 0 and "running" in output and "stopped" not in output
     assert lab.kill("node1", "web")["pids"]
+    until(lambda: run_script("status")[0] != 0)  # the signal is delivered only when the process next runs
     code, output = run_script("status")
     assert code == 1 and "stopped" in output and "running" not in output
     assert run_script("start")[0] == 0 and run_script("restart")[0] == 0 and run_script("stop")[0] == 0

@@ -159,3 +159,21 @@ def test_temporary_pin_is_removed_although_a_third_node_hears_nobody() -> None:
     case.execute(Command(CommandVerb.UNDO, restore=(location,)), first)
     assert case.locate() == {group.name: second.name}
     assert first.engine is not None and not first.engine.state.pinned_node(group.name)
+
+
+def test_start_that_another_group_was_waiting_for_offers_no_undo() -> None:
+    config = build_cluster(3, 2)
+    first, second = config.groups
+    case = PlacementCase(0, replace(config, groups=(first, replace(second, after=(first.name,)))))
+    machine = case.world.machines[0]
+
+    def is_start_undoable() -> bool:
+        assert machine.engine is not None
+        plan = machine.engine.plan(machine.now, Command(CommandVerb.START, group=first.name))
+        return bool(planner.record_changes(machine.engine.state, plan, machine.now))
+
+    for group in (second, first):
+        case.execute(Command(CommandVerb.STOP, group=group.name), machine)
+    assert is_start_undoable()
+    case.execute(Command(CommandVerb.START, group=second.name), machine)
+    assert not is_start_undoable()
