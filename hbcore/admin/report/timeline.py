@@ -264,8 +264,9 @@ def _is_returning(incident: Incident, earlier: Incident) -> bool:
 
 
 def _find_loss_reporters(incident: Incident) -> set[str]:
-    """Return the other nodes that report the loss of the incident's nodes."""
-    return {alarm.node for alarm in incident.alarms if alarm.subject in incident.nodes} - set(incident.nodes)
+    """Return the other nodes that do not hear the incident's nodes at all."""
+    losses = (alarm for alarm in incident.alarms if alarm.subject in incident.nodes and alarm.code != "alarm-one-way")
+    return {alarm.node for alarm in losses} - set(incident.nodes)
 
 
 def _has_cause(incident: Incident) -> bool:

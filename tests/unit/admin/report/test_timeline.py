@@ -100,6 +100,17 @@ def test_node_that_the_others_hear_again_one_by_one_was_still_lost() -> None:
     assert fault.incident.kind == "node-lost"
 
 
+def test_node_that_is_heard_in_one_direction_first_was_still_lost() -> None:
+    snapshots = [
+        (1000.0, status_from(NODE2)),
+        (1101.0, status_from(NODE2, "lost", alarm("alarm-lost-node", 1100, NODE1))),
+        (1200.0, status_from(NODE2, "one-way", alarm("alarm-one-way", 1100, NODE1))),
+        (1200.1, status_from(NODE2)),
+    ]
+    (fault,) = build_report([NodeHistory(NODE2, snapshots)])[0].faults
+    assert fault.incident.kind == "node-lost"
+
+
 def test_timeline_includes_faults_that_reach_into_the_period_and_omits_earlier_ones() -> None:
     for since, count in ((1150, 1), (1500, 0)):
         assert len(build_timeline([SURVIVOR_HISTORY], PARTITION_EVENTS, status_from(NODE2), since, END).faults) == count
