@@ -36,12 +36,14 @@ class TimelineFault(Struct):
 
     Attributes:
         incident: The incident as it was last described. For a lost node, that is before its return.
+        noticed_at: When it was first listed as an incident. Its cause may be older.
         until: Its end, or None if it is ongoing.
         groups: The IDs of the groups that it has concerned at any time.
     """
 
     incident: Incident
     since: float
+    noticed_at: float
     until: float | None = None
     groups: list[str] = field(default_factory=list)
     outages: list[Outage] = field(default_factory=list)
@@ -106,14 +108,18 @@ def _is_symptom(fault: TimelineFault, faults: Sequence[TimelineFault]) -> bool:
     """True if another fault at the same time explains this one.
 
     Heartbeats carry no details, so without the history of its node a group is only known to be down. And the nodes
-    notice a loss of contact one after the other, so it may be attributed wrongly for a moment.
+    notice a loss of contact and its end one after the other, so it may be attributed wrongly for a moment.
     """
     end = fault.until or float("inf")
     others = (other for other in faults if other is not fault and _overlaps(other.since, other.until, fault.since, end))
-    if fault.incident.is_contact_loss and end - fault.since < SAME_FAULT_S:
-        lasting = (other for other in faults if (other.until or float("inf")) > end >= other.since - SAME_FAULT_S)
+    if fault.incident.is_contact_loss:
         lost = set(fault.incident.nodes)
-        return any(other.incident.is_contact_loss and not lost.isdisjoint(other.incident.nodes) for other in lasting)
+        related = [other for other in faults if other.incident.is_contact_loss and lost & set(other.incident.nodes)]
+        if end - fault.since < SAME_FAULT_S:
+            return any((other.until or float("inf")) > end >= other.since - SAME_FAULT_S for other in related)
+        if end - fault.noticed_at < SAME_FAULT_S:  # the returning node's own alarms, which are as old as the loss
+            earlier = (other for other in related if other.noticed_at < fault.noticed_at - SAME_FAULT_S)
+            return any(_overlaps(other.since, other.until, fault.since, end) for other in earlier)
     if _has_cause(fault.incident):
         return False
     return any(_has_cause(other.incident) and not set(fault.groups).isdisjoint(other.groups) for other in others)
@@ -228,11 +234,11 @@ class _FaultTracker:
             return  # only a count of failures is left
         since = min(at, incident.since or at)
         if fault is None or (fault.until is not None and since > fault.until):
-            fault = self._latest[incident.key] = TimelineFault(incident, since)
+            fault = self._latest[incident.key] = TimelineFault(incident, since, at)
             self.faults.append(fault)
         elif fault.until is not None and not is_repaired:
             if at - fault.until > SAME_FAULT_S:  # it has come back with an old cause
-                fault = self._latest[incident.key] = TimelineFault(incident, at)
+                fault = self._latest[incident.key] = TimelineFault(incident, at, at)
                 self.faults.append(fault)
             fault.until = None
         if _tells_more(incident, fault):

@@ -111,6 +111,20 @@ def test_node_that_is_heard_in_one_direction_first_was_still_lost() -> None:
     assert fault.incident.kind == "node-lost"
 
 
+def test_old_alarms_of_a_returning_node_are_no_second_fault() -> None:
+    def view(contact: str, *returning_alarms: Alarm) -> ClusterStatus:
+        alarms = [alarm("alarm-lost-node", 1100, "node3")] if contact == "lost" else []
+        status = status_from(NODE2, "two-way", *alarms)
+        own = [replace(item, node="node3") for item in returning_alarms]
+        third = replace(status.nodes[1], name="node3", contact=contact, alarms=own)
+        return replace(status, nodes=[*status.nodes, third])
+
+    rejoining = view("two-way", alarm("alarm-no-majority", 1100, "node3"), alarm("alarm-lost-node", 1100, NODE1))
+    snapshots = [(1000.0, view("two-way")), (1101.0, view("lost")), (1200.0, rejoining), (1200.1, view("two-way"))]
+    (fault,) = build_report([NodeHistory(NODE2, snapshots)])[0].faults
+    assert (fault.incident.kind, fault.incident.nodes) == ("node-lost", ["node3"])
+
+
 def test_timeline_includes_faults_that_reach_into_the_period_and_omits_earlier_ones() -> None:
     for since, count in ((1150, 1), (1500, 0)):
         assert len(build_timeline([SURVIVOR_HISTORY], PARTITION_EVENTS, status_from(NODE2), since, END).faults) == count
