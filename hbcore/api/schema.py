@@ -765,6 +765,11 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         return {group.name: group.display_name for group in self.groups}
 
     @property
+    def reachable_nodes(self) -> list[str]:
+        """The responding node and those in two-way contact with it, in the order of `nodes`."""
+        return [node.name for node in self.nodes if node.contact in ("self", "two-way")]
+
+    @property
     def all_alarms(self) -> list[Alarm]:
         """The responding node's own `alarms`, followed by those that only other nodes of its partition report."""
         alarms: dict[tuple[str, str, str], Alarm] = {}

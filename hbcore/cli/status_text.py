@@ -134,7 +134,7 @@ def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
     """Return a table of both sides of a partition, or nothing if no other side has answered."""
     if not status.other_partitions:
         return []
-    nodes = [node.name for node in status.nodes if node.contact in ("self", "two-way")]
+    nodes = status.reachable_nodes
     groups = [group.name for group in status.groups if any(map(group.is_active_on, nodes))]
     names = status.display_names
     rows = [

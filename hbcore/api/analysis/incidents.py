@@ -183,7 +183,7 @@ class _Cluster:
             self.failures[self.find_group(event.subject)] = event
             if is_stop_failure(event):
                 self.stop_failures[self.find_group(event.subject)] = event
-        self.reachable = [node.name for node in status.nodes if node.contact in ("self", "two-way")]
+        self.reachable = status.reachable_nodes
         services = [group for group in status.groups if not _is_device(group)]
         self.is_serving = bool(services) and all(group.state == "started" for group in services)
 
