@@ -6,7 +6,7 @@ find what changed by comparing them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from msgspec import Struct
 
@@ -14,7 +14,6 @@ from hbcore.api.schema import (
     ClusterStatus,
     GroupStatus,
     LinkStatus,
-    Message,
 )
 from hbtui.data.filter import RowFilter
 from hbtui.views import formatting
@@ -75,10 +74,6 @@ class ViewContext(Struct, frozen=True):
 
 def cell(text: str, tone: str = "text") -> Cell:
     return ((text, tone),)
-
-
-def join_messages(messages: Sequence[Message]) -> str:
-    return "; ".join(message.text for message in messages)
 
 
 def get_timing_ms(status: ClusterStatus, option: str, default: float) -> float:
