@@ -143,7 +143,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 2
     logging.getLogger().addHandler(logging.NullHandler())  # keep libraries' log messages off the screen
     from hbcore.api.client.public import ControlError, parse_target
-    from hbcore.api.schema import Role
+    from hbcore.api.schema.base import Role
     from hbtui import settings
     from hbtui.app import run
     from hbtui.terminal import hangup, job_control

@@ -18,7 +18,8 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action, Role
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Role
 from hbcore.messages import format_message
 from hbtui import keymap, settings, theme
 from hbtui.demo import Demo

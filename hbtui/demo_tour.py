@@ -9,7 +9,7 @@ from collections.abc import Callable, Container
 
 from msgspec import Struct
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbtui.demo import Demo
 
 

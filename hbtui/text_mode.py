@@ -24,7 +24,8 @@ from hbcore.api.client.public import (
     fetch_incidents,
     query_node,
 )
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import TOOL_NAME

@@ -12,7 +12,8 @@ from textual.containers import Vertical
 
 from hbcore.api.client.public import ApiClient, ControlError, UnknownHostKey
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action, Role
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys

@@ -15,7 +15,7 @@ from textual.containers import Container
 from textual.screen import Screen
 
 from hbcore.api.client.public import NextAction
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.data.node_views import IncidentEntry

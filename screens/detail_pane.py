@@ -7,7 +7,7 @@ import asyncio
 from textual import work
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import OperationOutput
+from hbcore.api.schema.agents import OperationOutput
 from hbtui.state.model import AppModel
 from hbtui.views import detail
 from hbtui.widgets.text_pane import TextPane

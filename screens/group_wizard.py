@@ -24,7 +24,7 @@ from textual.widgets import Button
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import GroupConfigInfo
+from hbcore.api.schema.inventory import GroupConfigInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys

@@ -20,7 +20,7 @@ from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.paths import get_config_dir, get_runtime_dir
 
 LOCAL_POLL_INTERVAL_S = 0.02

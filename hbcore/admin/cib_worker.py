@@ -20,12 +20,8 @@ from hbcore.admin.groups import cib_editor
 from hbcore.admin.worker import write_reply
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import decode_params
-from hbcore.api.schema import (
-    AgentParams,
-    AgentsParams,
-    GroupConfigParams,
-    InventoryParams,
-)
+from hbcore.api.schema.agents import AgentParams, AgentsParams
+from hbcore.api.schema.inventory import GroupConfigParams, InventoryParams
 from hbcore.pacemaker import fence_agents
 
 REQUEST_TIMEOUT_S = 23.0  # below hbcore.pacemaker.backend.WORKER_TIMEOUT_S

@@ -13,7 +13,7 @@ from hbcore.api.client.target import parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import DescribeNode, NodeDescription
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.model.config import ClusterConfig
 
 

@@ -20,7 +20,9 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.migration import BeginMigration
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage import migration_files
 from hbcore.host.storage.config_versions import VersionStore

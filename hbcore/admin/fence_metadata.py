@@ -18,7 +18,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.agents import metadata
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import FenceAgentInfo
-from hbcore.api.schema import AgentDetails, AgentParameter
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.fence_devices import AGENT_NAME, DEVICE_KEYS

@@ -15,7 +15,9 @@ from hbcore.admin import local_daemon
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import Action, ActionPlan, ApplyResult, ClusterStatus, DraftResult, GroupStatus, PlannedEffect
+from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.config.load import parse_draft
 from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import GroupDef

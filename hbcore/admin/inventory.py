@@ -18,7 +18,7 @@ from hbcore.admin.doctor.collect import capture_output
 from hbcore.agents import metadata, ocf
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
-from hbcore.api.schema import DiskInfo, DrbdResourceInfo, NodeInventory, ServiceInfo
+from hbcore.api.schema.inventory import DiskInfo, DrbdResourceInfo, NodeInventory, ServiceInfo
 from hbcore.config.parsers.haresources import OCF_ADDRESS_AGENTS
 from hbcore.drbd import tools as drbd_tools
 from hbcore.drbd.config import list_resources

@@ -19,7 +19,7 @@ from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.job_log import JobLogs, JobLogWriter
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import ApplyResult
+from hbcore.api.schema.changes import ApplyResult
 from hbcore.paths import get_runtime_dir
 from hbcore.redact import redact_secrets
 

@@ -17,7 +17,7 @@ from hbcore.admin.handlers.config_files import compute_files_digest
 from hbcore.admin.new_config import KEY_BYTES
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys, tunnel_key
 from hbcore.messages.coded_text import coded

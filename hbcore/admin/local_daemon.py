@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from hbcore.api.client.public import ApiClient, ControlError, connect, query_node
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 
 T = TypeVar("T")
 TIMEOUT_S = 10.0

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.coded_text import coded
 
 MAX_LISTED_NAMES = 8

@@ -14,7 +14,7 @@ from pathlib import Path
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.script import build_environment
-from hbcore.api.schema import AgentDetails
+from hbcore.api.schema.agents import AgentDetails
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.paths import get_config_dir

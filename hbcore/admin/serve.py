@@ -25,21 +25,9 @@ from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS, decode_params, lower_
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.registry import decode_request, load_request_types
 from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
-from hbcore.api.schema import (
-    API_VERSION,
-    ApplyParams,
-    EmptyPayload,
-    HelloParams,
-    JobParams,
-    JobStatus,
-    QueryParams,
-    RequestParams,
-    Role,
-    RpcError,
-    RpcRequest,
-    RpcResponse,
-    ServerHello,
-)
+from hbcore.api.schema.base import EmptyPayload, Role
+from hbcore.api.schema.changes import ApplyParams, JobParams, JobStatus, QueryParams, RequestParams
+from hbcore.api.schema.protocol import API_VERSION, HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
 from hbcore.paths import get_config_dir, get_runtime_dir
 
 load_request_types()  # once in the fork server, instead of in each helper

@@ -17,7 +17,9 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.errors import make_message
-from hbcore.api.schema import ClusterEvent, Message, VersionRef
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import VersionRef
 from hbcore.host.process import instance_lock
 from hbcore.host.services import has_systemd
 from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest, select_shared

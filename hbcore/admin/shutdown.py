@@ -17,7 +17,10 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.client.public import ApiClient, ConnectionTarget, connect
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import Action, ActionPlan, ApplyResult, ClusterStatus, DraftResult, GroupStatus, Message
+from hbcore.api.schema.actions import Action, ActionPlan
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.paths import get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 

@@ -13,7 +13,9 @@ from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.admin.group_suspension import list_suspended
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.host import DescribeNode, ResumeGroups, StartDaemon, StopDaemon, SuspendGroups
-from hbcore.api.schema import ApplyResult, ClusterStatus, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus
 
 JOIN_TIMEOUT_S = 60.0
 POLL_INTERVAL_S = 0.25

@@ -18,14 +18,12 @@ from hbcore.admin.change import ha_cf_change, version_sync
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
-from hbcore.api.schema import (
+from hbcore.api.schema.inventory import GroupConfigParams, InventoryParams, NodeInventory
+from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
     ConfigVersionsParams,
-    GroupConfigParams,
     InstallConfigParams,
-    InventoryParams,
-    NodeInventory,
     ValidateConfigParams,
 )
 from hbcore.daemon.api.config_worker import SyncRequest

@@ -15,7 +15,7 @@ from msgspec import Struct
 from hbcore.alerts.notifications import WARNING, Notification
 from hbcore.api.analysis.alarms import UNAVAILABLE_CODES
 from hbcore.api.analysis.incidents import Incident
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
 from hbcore.model.config import AlertTarget

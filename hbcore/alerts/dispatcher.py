@@ -25,7 +25,9 @@ from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.analysis.node_losses import MANUAL_FENCE_CODES, TAKEN_OVER
-from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.host.process.run import call_helper
 from hbcore.host.storage import atomic_file
 from hbcore.host.timer_alignment import sleep_until_tick

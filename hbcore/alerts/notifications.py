@@ -28,7 +28,8 @@ from hbcore.api.analysis.alarms import (
 from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
-from hbcore.api.schema import Alarm, ClusterStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.messages.coded_text import get_argument
 
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.messages.time_format import format_duration_option
 
 

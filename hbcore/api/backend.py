@@ -10,28 +10,20 @@ from typing import Any, Protocol
 
 import msgspec
 
-from hbcore.api.schema import (
-    Action,
-    ActionPlan,
-    ActionResponse,
-    ActorInfo,
+from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, ExclusionAnswer, ExclusionParams, SettleResult
+from hbcore.api.schema.agents import (
     AgentDetails,
     AgentsParams,
-    ApiStruct,
-    BackendCapabilities,
-    ClusterEvent,
-    ClusterStatus,
-    ExclusionAnswer,
-    ExclusionParams,
-    HistoryParams,
-    HistorySegment,
     JournalExcerpt,
     JournalParams,
-    LvsDirector,
     OperationOutput,
     OutputParams,
-    SettleResult,
 )
+from hbcore.api.schema.base import ActorInfo, ApiStruct
+from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.protocol import BackendCapabilities
+from hbcore.api.schema.status import ClusterStatus
 
 
 class ClusterBackend(Protocol):

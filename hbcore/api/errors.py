@@ -10,7 +10,8 @@ import errno
 import msgspec
 
 from hbcore.api.sanitize import decode, sanitize_text
-from hbcore.api.schema import Message, RpcError
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.protocol import RpcError
 from hbcore.messages.coded_text import coded, localize
 
 # A peer or the tunnel to it is unavailable, perhaps only while it reloads.

@@ -17,7 +17,8 @@ import msgspec
 
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.api.schema import ApplyResult, JobStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, JobStatus
 
 MAX_RUNNING_JOBS = 8
 MAX_FINISHED_JOBS = 32

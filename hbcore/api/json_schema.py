@@ -18,7 +18,7 @@ from hbcore import __version__
 from hbcore.api.methods import METHODS, NOTIFICATIONS
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.registry import load_request_types
-from hbcore.api.schema import API_VERSION, RpcError, ServerHello
+from hbcore.api.schema.protocol import API_VERSION, RpcError, ServerHello
 
 REF_TEMPLATE = "#/types/{name}"
 _ANNOTATION_KEYS = ("description", "title", "default")
@@ -143,7 +143,7 @@ def main(argv: list[str], release: str = __version__) -> int:
             f"{line}\n"
             for line in [
                 *breaking_changes,
-                f"increment the major version in hbcore.api.schema.API_VERSION ({API_VERSION})",
+                f"increment the major version in hbcore.api.schema.protocol.API_VERSION ({API_VERSION})",
             ]
         )
         return 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import asdict
 
-from hbcore.api.schema import ConfiguredLink, LocalSettings
+from hbcore.api.schema.status import ConfiguredLink, LocalSettings
 from hbcore.model.config import ClusterConfig
 
 

@@ -13,61 +13,52 @@ import msgspec
 
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope, sanitize_text
-from hbcore.api.schema import (
+from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
     ActionResponse,
+    ExclusionAnswer,
+    ExclusionParams,
+    PlannedEffect,
+    SettleParams,
+    SettleResult,
+)
+from hbcore.api.schema.agents import (
     AgentDetails,
     AgentParams,
     AgentsParams,
-    ApiStruct,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
+from hbcore.api.schema.base import ApiStruct, EmptyPayload, Role
+from hbcore.api.schema.changes import (
     ApplyParams,
-    ChecksParams,
-    CheckStatus,
-    ClusterEvent,
-    ClusterStatus,
+    DraftParams,
+    DraftResult,
+    JobParams,
+    JobStatus,
+    QueryParams,
+    RequestParams,
+)
+from hbcore.api.schema.events import ClusterEvent, EventsParams, HistoryParams, HistorySegment, RecoveryEventParams
+from hbcore.api.schema.inventory import GroupConfigInfo, GroupConfigParams, InventoryParams, NodeInventory
+from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
+from hbcore.api.schema.protocol import HelloParams, PingReply, ServerHello
+from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
     ConfigVersionsParams,
-    DirectorsParams,
-    DraftParams,
-    DraftResult,
-    EmptyPayload,
-    EventsParams,
-    ExclusionAnswer,
-    ExclusionParams,
     ForecastParams,
-    FullStatusParams,
-    GroupConfigInfo,
-    GroupConfigParams,
-    HelloParams,
-    HistoryParams,
-    HistorySegment,
     InstallConfigParams,
     InstallConfigResult,
-    InventoryParams,
-    JobParams,
-    JobStatus,
-    JournalExcerpt,
-    JournalParams,
-    LvsDirector,
-    NodeInventory,
-    OperationOutput,
-    OutputParams,
-    PingReply,
-    PlannedEffect,
-    QueryParams,
-    RecoveryEventParams,
-    RequestParams,
-    Role,
     SecretsParams,
     SecretsResult,
-    ServerHello,
-    SettleParams,
-    SettleResult,
     ValidateConfigParams,
     ValidateConfigResult,
 )
+from hbcore.api.schema.status import ChecksParams, CheckStatus, ClusterStatus, FullStatusParams
 
 
 class MethodSpec(msgspec.Struct, frozen=True):

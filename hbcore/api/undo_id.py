@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS
+from hbcore.api.schema.actions import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS
 from hbcore.model.undo import StateChange
 
 CONFIG_PREFIX = "c"  # begins the ID of a change of Pacemaker's configuration

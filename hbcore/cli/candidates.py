@@ -16,7 +16,7 @@ from typing import Any, get_args
 
 from click.shell_completion import CompletionItem
 
-from hbcore.api.schema import Scope
+from hbcore.api.schema.actions import Scope
 
 TIMEOUT_S = 0.3
 _PATH_TYPES = {"DIR": "dir", "FILE": "file", "PATH": "file"}

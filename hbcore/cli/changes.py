@@ -17,7 +17,8 @@ from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice

@@ -12,7 +12,8 @@ import sys
 import msgspec
 
 from hbcore.api.analysis.incidents import Incident
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render, status_text
 from hbcore.messages import i18n
 

@@ -13,7 +13,9 @@ from ipaddress import ip_address
 from typing import TextIO
 
 from hbcore.api.analysis.outages import format_expected_downtime
-from hbcore.api.schema import ActionPlan, ActorInfo, ClusterEvent, Message, PlannedEffect
+from hbcore.api.schema.actions import ActionPlan, PlannedEffect
+from hbcore.api.schema.base import ActorInfo, Message
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text

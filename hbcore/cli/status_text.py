@@ -33,7 +33,8 @@ from hbcore.api.analysis.summary import (
     list_fence_devices,
     list_links,
 )
-from hbcore.api.schema import (
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import (
     Alarm,
     CheckStatus,
     ClusterStatus,
@@ -41,7 +42,6 @@ from hbcore.api.schema import (
     GroupStatus,
     LinkStatus,
     LocationOverride,
-    Message,
     NodeStatus,
     PartitionStatus,
     ReplicaStatus,

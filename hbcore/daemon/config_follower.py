@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator

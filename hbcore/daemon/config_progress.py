@@ -9,7 +9,8 @@ from msgspec import Struct, field
 
 from hbcore.api.analysis.alarms import RaiseAlarm
 from hbcore.api.errors import RETRYABLE_ERRORS
-from hbcore.api.schema import ConfigProgress, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ConfigProgress
 from hbcore.engine.groups.group import Group
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState

@@ -24,7 +24,9 @@ from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import PID_DIR_NAME, ResourceRunner
 from hbcore.agents.script import build_environment
 from hbcore.alerts.dispatcher import AlertDispatcher
-from hbcore.api.schema import HOOKS_RESOURCE, ClusterEvent, ClusterStatus
+from hbcore.api.schema.agents import HOOKS_RESOURCE
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon import handover_files

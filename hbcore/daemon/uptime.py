@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon import handover_files
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView

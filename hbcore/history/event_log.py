@@ -21,7 +21,8 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.clocks import CLOCK_CHANGED, CLOCK_CODES, CLOCK_DIFFERS, get_clock_offset_s
 from hbcore.api.rate_limit import RATE_LIMIT_PERIOD_S, EventRateLimiter
-from hbcore.api.schema import ActorInfo, ClusterEvent
+from hbcore.api.schema.base import ActorInfo
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.host.process import async_writer
 from hbcore.messages import CATALOG, format_message
 from hbcore.messages.coded_text import coded, get_argument, remove_subject

@@ -13,7 +13,7 @@ import msgspec
 
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema import MAX_JOURNAL_ENTRIES, JournalEntry, JournalExcerpt
+from hbcore.api.schema.agents import MAX_JOURNAL_ENTRIES, JournalEntry, JournalExcerpt
 from hbcore.host.process.run import MAX_OUTPUT_BYTES, run_process
 from hbcore.redact import redact_secrets
 

@@ -23,7 +23,8 @@ import msgspec
 
 from hbcore.api.analysis import status_delta
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.history import quota
 from hbcore.host.process import async_writer, threads
 

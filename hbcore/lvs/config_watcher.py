@@ -12,7 +12,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.config.lvs import load
 from hbcore.config.lvs.model import DirectorConfig
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, VersionStore

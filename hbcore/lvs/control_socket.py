@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 from msgspec import Struct
 
-from hbcore.api.schema import LvsDirector
+from hbcore.api.schema.lvs import LvsDirector
 from hbcore.messages.coded_text import MessageRef, ref_of
 
 if TYPE_CHECKING:  # hbcored imports this module, and should not load the checks' dependencies

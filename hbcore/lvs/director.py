@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor, ServerHealth
 from hbcore.checks.runner import CheckRunner

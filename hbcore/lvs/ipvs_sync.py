@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.config.lvs.model import format_endpoint
 from hbcore.host.netlink.ipvs import (
     IpvsClient,

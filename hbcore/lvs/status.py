@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.checks.health_monitor import ServerHealth
 from hbcore.config.lvs.model import RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
 from hbcore.host.netlink.ipvs import IpvsEntry

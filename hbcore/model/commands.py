@@ -90,7 +90,7 @@ class CommandPlan(Struct, frozen=True):
         warnings: (message code, arguments) of each warning.
         refused: Message code of the reason for refusal, or "" if the command is allowed.
         refused_args: The arguments of that message.
-        level: The confirmation required; see `hbcore.api.schema.ActionPlan`.
+        level: The confirmation required; see `hbcore.api.schema.actions.ActionPlan`.
         overrides: (kind, subject, value, expires_s) of each override that the command writes.
         expected: (group, node) placements that are expected once the command has completed.
         returns: The groups that an undo takes back to their earlier node, as changes of their location.

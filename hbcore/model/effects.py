@@ -246,7 +246,7 @@ class AnnounceAddress(Struct, frozen=True, tag="announce-address"):
 
 
 class LogEvent(Struct, frozen=True, tag="log-event"):
-    """Add an entry to the event log. `severity` and `kind` are as in `hbcore.api.schema.ClusterEvent`."""
+    """Add an entry to the event log. `severity` and `kind` are as in `hbcore.api.schema.events.ClusterEvent`."""
 
     code: str  # message code
     args: tuple[tuple[str, str], ...] = ()

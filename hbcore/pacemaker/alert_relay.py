@@ -18,7 +18,7 @@ from msgspec import Struct
 from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT
 from hbcore.alerts.notifications import NotificationTable
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded, get_argument
 from hbcore.pacemaker import tools
 

@@ -20,21 +20,35 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore import low_priority_argv
-from hbcore.api import schema
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
-from hbcore.api.schema import (
+from hbcore.api.schema.actions import (
+    UNDO_VERB,
     Action,
+    ActionPlan,
     ActionResponse,
-    ActorInfo,
-    BackendCapabilities,
-    ClusterEvent,
-    ClusterStatus,
-    Message,
+    ExclusionAnswer,
+    ExclusionParams,
+    PlannedEffect,
     SettleResult,
 )
+from hbcore.api.schema.agents import (
+    AgentDetails,
+    AgentParams,
+    AgentsParams,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
+from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
+from hbcore.api.schema.changes import JobParams
+from hbcore.api.schema.events import ClusterEvent, HistoryParams
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.protocol import BackendCapabilities
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done
 from hbcore.history.event_log import EventLog
@@ -159,10 +173,10 @@ class PacemakerBackend:
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return self._event_log.query(since, limit)
 
-    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         return []  # Pacemaker keeps exit codes and reasons, but no agent output
 
-    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
         if params.node not in ("", self._status.node):
             raise ControlError("journal-other-node", node=params.node)
         resources = [item for group in self._status.groups if group.name == params.group for item in group.resources]
@@ -173,34 +187,34 @@ class PacemakerBackend:
         unit = name if agent_class in ("systemd", "service", "lsb") else ""  # journalctl appends ".service"
         return await self._journal.read(self._status.node, unit, params.after)
 
-    async def get_full_status(self) -> schema.ClusterStatus:
+    async def get_full_status(self) -> ClusterStatus:
         return self.get_status()
 
-    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return []  # under Pacemaker, ldirectord is an ordinary resource agent
 
-    async def get_history(self, params: schema.HistoryParams) -> msgspec.Raw:
+    async def get_history(self, params: HistoryParams) -> msgspec.Raw:
         if self._history_store is None:
             raise ControlError("pcmk-service-missing")
         if params.node not in ("", self._status.node):
             raise ControlError("pcmk-history-remote", node=params.node)
         return await self._history_store.read(params.at)
 
-    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
+    async def list_agents(self, params: AgentsParams) -> list[str]:
         return msgspec.json.decode(await _call_worker("agents", params), type=list[str])
 
-    async def describe_agent(self, name: str) -> schema.AgentDetails:
-        return msgspec.json.decode(await _call_worker("agent", schema.AgentParams(name=name)), type=schema.AgentDetails)
+    async def describe_agent(self, name: str) -> AgentDetails:
+        return msgspec.json.decode(await _call_worker("agent", AgentParams(name=name)), type=AgentDetails)
 
-    async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
-        if isinstance(params, schema.JobParams):
+    async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
+        if isinstance(params, JobParams):
             return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
         return await _call_worker(method, params)
 
-    async def plan_action(self, action: Action) -> schema.ActionPlan:
+    async def plan_action(self, action: Action) -> ActionPlan:
         return self._add_downtime(action, (await planner.plan_action(action, await self._observe())).plan)
 
-    def _add_downtime(self, action: Action, plan: schema.ActionPlan) -> schema.ActionPlan:
+    def _add_downtime(self, action: Action, plan: ActionPlan) -> ActionPlan:
         is_node_loss = action.verb in (planner.WHAT_IF_VERB, "fence")
         events = self._event_log.list_all()
         return replace(
@@ -243,7 +257,7 @@ class PacemakerBackend:
             return ActionResponse(accepted=False, plan=plan)
         goal = postconditions.define_goal(action, before, plan.effects)
         command_id = self._register_goal(goal, process, " ".join(planned.command.live_argv))
-        if plan.changed and action.verb in (*pins.PINNING_VERBS, schema.UNDO_VERB):
+        if plan.changed and action.verb in (*pins.PINNING_VERBS, UNDO_VERB):
             self._unfinished_moves.add(command_id)
         return ActionResponse(accepted=True, plan=plan, command_id=command_id)
 
@@ -259,7 +273,7 @@ class PacemakerBackend:
         return self._last_command_id
 
     async def wait_for_config_change(
-        self, group: str, effects: Sequence[schema.PlannedEffect], timeout_s: float
+        self, group: str, effects: Sequence[PlannedEffect], timeout_s: float
     ) -> SettleResult:
         """Like `wait_settled`, for a change that has just been written to the CIB.
 
@@ -286,8 +300,8 @@ class PacemakerBackend:
                 notice = make_message("pcmk-change-deferred", group=group)
         return replace(result, ok=not failures, messages=[*failures, *filter(None, [notice])])
 
-    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
-        return schema.ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
+        return ExclusionAnswer(result="refused")  # Pacemaker has its own handler, crm-fence-peer.sh
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait until the cluster has finished an action, and report whether it had the intended result.
@@ -316,7 +330,7 @@ class PacemakerBackend:
         notice = None
         if command_id in self._unfinished_moves:
             self._unfinished_moves.remove(command_id)
-            if action.verb == schema.UNDO_VERB:
+            if action.verb == UNDO_VERB:
                 await planner.patch_cib(undo.remove_returns)
             else:
                 notice = await pins.finish_move(action, self._observation)
@@ -485,7 +499,7 @@ def _describe_command_failure(submitted: SubmittedAction) -> list[Message]:
     return [make_message(code, node=action.node or "", command=submitted.command, exit=submitted.process.returncode)]
 
 
-async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
+async def _call_worker(method: str, params: ApiStruct) -> msgspec.Raw:
     """Run a slow request in a helper process and return its JSON reply.
 
     Raises:

@@ -7,7 +7,8 @@ import time
 from collections.abc import Iterator, Sequence
 from xml.etree.ElementTree import Element
 
-from hbcore.api.schema import ActorInfo, ClusterEvent
+from hbcore.api.schema.base import ActorInfo
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.snapshot import PacemakerSnapshot

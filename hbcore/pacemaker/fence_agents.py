@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.agents import metadata
 from hbcore.api.errors import make_message
-from hbcore.api.schema import AgentDetails, AgentParameter
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.messages import format_message
 from hbcore.pacemaker import tools
 

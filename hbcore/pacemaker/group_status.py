@@ -15,12 +15,12 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.errors import make_message
-from hbcore.api.schema import (
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import (
     Alarm,
     CloneInstance,
     GroupState,
     GroupStatus,
-    Message,
     MonitorGap,
     Protection,
     ResourceStatus,

@@ -11,7 +11,8 @@ from math import inf
 from xml.etree.ElementTree import Element
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Action, Message
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Message
 from hbcore.pacemaker import planner, tools
 from hbcore.pacemaker.cib import constraints
 from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX

@@ -23,16 +23,9 @@ from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import (
-    UNDO_VERB,
-    Action,
-    ActionPlan,
-    ClusterStatus,
-    GroupStatus,
-    LocationOverride,
-    Message,
-    PlannedEffect,
-)
+from hbcore.api.schema.actions import UNDO_VERB, Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration

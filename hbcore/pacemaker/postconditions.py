@@ -13,7 +13,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import UNDO_VERB, Action, GroupStatus, Message, PlannedEffect, ResourceStatus
+from hbcore.api.schema.actions import UNDO_VERB, Action, PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import GroupStatus, ResourceStatus
 from hbcore.api.undo_id import decode_record
 from hbcore.model.undo import SettingKind
 from hbcore.pacemaker import history, undo

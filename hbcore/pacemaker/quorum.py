@@ -11,7 +11,8 @@ from collections.abc import Collection
 from msgspec import Struct
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Message, Quorum
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import Quorum
 from hbcore.pacemaker.history import parse_int
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker

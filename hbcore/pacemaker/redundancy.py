@@ -10,7 +10,8 @@ from xml.etree.ElementTree import Element
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import GroupStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import GroupStatus
 from hbcore.messages.coded_text import join_reasons
 from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true, match_names

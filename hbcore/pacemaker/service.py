@@ -21,7 +21,10 @@ from hbcore import __version__
 from hbcore.alerts.dispatcher import ALERT_SENT, RESOLUTION_SENT, AlertDispatcher
 from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, ClusterStatus, NodeStatus, Protection, Quorum, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import API_VERSION
+from hbcore.api.schema.status import Alarm, ClusterStatus, NodeStatus, Protection, Quorum
 from hbcore.api.server.auth import OPERATOR_GROUP, VIEWER_GROUP
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done

@@ -16,15 +16,15 @@ from msgspec import Struct
 
 from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.errors import make_message
-from hbcore.api.schema import (
-    API_VERSION,
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.protocol import API_VERSION
+from hbcore.api.schema.status import (
     Alarm,
     ClusterStatus,
     EffectiveSetting,
     GroupStatus,
     LinkStatus,
     LocationOverride,
-    Message,
     NodeState,
     NodeStatus,
     Protection,

@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_iso_datetime
 from hbcore.pacemaker.cib import constraints, meta

@@ -15,7 +15,9 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element, SubElement
 
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import GroupStatus, Message, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import GroupStatus
 from hbcore.model.undo import MAX_SCORE, Setting, SettingKey, SettingKind, Settings, StateChange, find_conflict
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.cib import attributes, ids, meta, roles, rules

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from msgspec import Struct
 
-from hbcore.api.schema import PeerCredential
+from hbcore.api.schema.protocol import PeerCredential
 
 HKDF_INFO = b"hbcore tunnel 1 "
 # A node's clock may be wrong, so the certificates are valid at all times.

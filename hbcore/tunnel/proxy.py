@@ -25,7 +25,8 @@ import msgspec
 
 from hbcore.api.client.relay import decode_hello, encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import HelloParams, PeerCredential, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.protocol import HelloParams, PeerCredential
 from hbcore.api.server.auth import read_peer_pid
 from hbcore.api.server.listener import SOCKET_NAME, accept, listen
 from hbcore.api.tasks import run_until_first_done

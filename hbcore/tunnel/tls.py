@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.schema import PeerCredential
+from hbcore.api.schema.protocol import PeerCredential
 from hbcore.tunnel.protocol import TunnelSetup
 
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import ClusterStatus, LinkStatus
+from hbcore.api.schema.status import ClusterStatus, LinkStatus
 
 BUCKET_S = 5.0
 MAX_BUCKETS = 36  # three minutes

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages import format_message
 
 MERGE_WINDOW_S = 3.0  # nodes detect a failure at different times, and their clocks differ

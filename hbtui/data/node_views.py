@@ -27,7 +27,8 @@ from hbcore.api.client.public import (
     list_incidents,
     list_recovery_options,
 )
-from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, GroupStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import Acknowledgment, Alarm, GroupStatus
 from hbtui.data.store import StatusSource, StatusStore
 
 

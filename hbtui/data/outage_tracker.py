@@ -12,7 +12,8 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from hbcore.api.client.public import Outage, OutageStep, StepKind, find_outages
-from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 
 MAX_STEPS_PER_GROUP = 200
 _KIND_BY_STATE: dict[str, StepKind] = {

@@ -14,7 +14,10 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.api.client.public import PeerStatus, merge_statuses
-from hbcore.api.schema import BackendCapabilities, ClusterEvent, ClusterStatus, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import BackendCapabilities
+from hbcore.api.schema.status import ClusterStatus
 from hbtui.data.latency_history import LatencyHistory
 from hbtui.data.outage_tracker import OutageTracker
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Action, ActionResponse, SettleResult
+from hbcore.api.schema.actions import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
 MAX_ENTRIES = 500

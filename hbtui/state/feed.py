@@ -39,7 +39,9 @@ from hbcore.api.client.public import (
     list_ssh_routes,
     resolve_node_target,
 )
-from hbcore.api.schema import EventsParams, NodeStatus, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import EventsParams
+from hbcore.api.schema.status import NodeStatus
 from hbcore.messages.coded_text import coded
 from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.state.model import TOOL_NAME, AppModel

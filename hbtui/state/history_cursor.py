@@ -13,7 +13,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.client.public import ControlError, replay_records
-from hbcore.api.schema import ClusterEvent, ClusterStatus, HistorySegment
+from hbcore.api.schema.events import ClusterEvent, HistorySegment
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.time_format import format_time
 from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT_GLYPHS, SEVERITY_TONES, Glyphs

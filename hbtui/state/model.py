@@ -23,18 +23,11 @@ from hbcore.api.client.public import (
     build_apply_params,
 )
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import (
-    Action,
-    ActionPlan,
-    ActionResponse,
-    ApplyResult,
-    ClusterEvent,
-    ClusterStatus,
-    DraftResult,
-    GroupStatus,
-    Message,
-    NodeStatus,
-)
+from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, NodeStatus
 from hbcore.messages import format_message
 from hbtui.data import filter
 from hbtui.data.merged_events import merge_events

@@ -15,7 +15,10 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, Message, NodeState, PlannedEffect
+from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.status import ClusterStatus, NodeState
 from hbcore.messages import format_message
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel

@@ -18,7 +18,7 @@ from hbcore.api.client.public import (
     format_acknowledgment,
     recommend_survivor,
 )
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad

@@ -17,15 +17,15 @@ from hbcore.api.client.public import (
     list_replica_notes,
     list_resource_replicas,
 )
-from hbcore.api.schema import (
+from hbcore.api.schema.agents import OperationOutput
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import (
     CheckStatus,
-    ClusterEvent,
     ClusterStatus,
     GroupStatus,
     LocationOverride,
-    Message,
     NodeStatus,
-    OperationOutput,
     ReplicaStatus,
     ResourceStatus,
 )

@@ -8,7 +8,8 @@ from functools import lru_cache
 from rich.cells import cell_len
 
 from hbcore.api.client.public import select_related_events
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting
 from hbtui.views.glyphs import SEVERITY_STYLES, get_state_style

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hbcore.api.client.public import Outage, OutageStep, format_downtime
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from hbcore.api.schema import ClusterStatus, FenceDeviceStatus
+from hbcore.api.schema.status import ClusterStatus, FenceDeviceStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views import formatting

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.client.public import get_node_state
-from hbcore.api.schema import NodeStatus
+from hbcore.api.schema.status import NodeStatus
 from hbcore.messages.i18n import _
 
 # A semantic style name, such as "ok", "bad", "warn" or "muted". `hbtui.theme.STYLES` defines them all.

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from rich.cells import set_cell_size
 
 from hbcore.api.client.public import evaluate_health, format_applying, format_quorum
-from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
+from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time

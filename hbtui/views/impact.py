@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from hbcore.api.client.public import format_expected_downtime
-from hbcore.api.schema import ClusterStatus, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from hbcore.api.schema import ClusterStatus, LinkStatus
+from hbcore.api.schema.status import ClusterStatus, LinkStatus
 from hbtui.data.latency_history import LatencyHistory, link_key
 from hbtui.views import formatting
 from hbtui.views.glyphs import LINK_STYLES, Glyphs, get_state_style

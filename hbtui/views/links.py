@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from hbcore.api.schema import ClusterStatus, LinkStatus, PingNodeStatus
+from hbcore.api.schema.status import ClusterStatus, LinkStatus, PingNodeStatus
 from hbcore.messages import format_message
 from hbcore.messages.text_width import display_width, pad
 from hbtui.data.latency_history import MAX_BUCKETS, LatencyHistory, link_key

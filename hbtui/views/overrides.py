@@ -9,7 +9,8 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from hbcore.api.schema import Action, ClusterStatus, LocationOverride, StateOverride
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import ClusterStatus, LocationOverride, StateOverride
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_iso_datetime, parse_timestamp
 from hbtui.views import formatting

@@ -20,7 +20,7 @@ from hbcore.api.client.public import (
     list_addresses,
     list_links,
 )
-from hbcore.api.schema import ClusterStatus, GroupStatus, NodeStatus, ResourceStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, NodeStatus, ResourceStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.data.filter import RowFilter

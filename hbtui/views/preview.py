@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from hbcore.api.client.public import format_expected_downtime
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, DraftResult, GroupStatus, PlannedEffect
+from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbtui.data.latency_history import SampleSeries
 from hbtui.views import formatting

@@ -10,11 +10,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from hbcore.api.schema import (
-    ClusterStatus,
-    GroupStatus,
-    LinkStatus,
-)
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, LinkStatus
 from hbtui.data.filter import RowFilter
 from hbtui.views import formatting
 from hbtui.views.glyphs import (

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from rich.cells import cell_len, set_cell_size
 
 from hbcore.api.client.public import Contradiction, NodeView, find_acknowledgment, find_partitions
-from hbcore.api.schema import Alarm
+from hbcore.api.schema.status import Alarm
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
 from hbcore.messages.text_width import pad

@@ -14,7 +14,8 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from hbcore.api.client.public import is_secret_name
-from hbcore.api.schema import AgentDetails, AgentParameter, DraftResult
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
+from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.widgets.form import FormField, Validator

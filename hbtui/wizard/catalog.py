@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from hbcore.api.schema import AgentDetails, DiskInfo, NodeInventory, ServiceInfo
+from hbcore.api.schema.agents import AgentDetails
+from hbcore.api.schema.inventory import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.messages import format_message
 from hbtui.views.formatting import format_size
 from hbtui.wizard.resources import WizardResource, parse_spec

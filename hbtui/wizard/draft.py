@@ -14,7 +14,7 @@ from typing import Any
 
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.requests.resource import META_PREFIX
-from hbcore.api.schema import GroupConfigInfo
+from hbcore.api.schema.inventory import GroupConfigInfo
 from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import (

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from hbcore.api.schema import ConfigFinding, DraftResult
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbtui.widgets.form import FormField
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.resources import ADDRESS_KEY, ARGUMENT, CHECK_KINDS, DRBD_KEY, SERVICE_KEY, Problems, WizardResource

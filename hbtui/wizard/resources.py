@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from typing import Literal
 
 from hbcore.api.client.public import split_parameters
-from hbcore.api.schema import ResourceConfigInfo
+from hbcore.api.schema.inventory import ResourceConfigInfo
 from hbcore.messages.i18n import _
 
 ResourceKind = Literal["address", "drbd", "disk", "agent", "service", "balancer"]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hbcore.api.schema import Action, ClusterStatus, GroupStatus
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from screens.actions.group import GROUP
 from screens.base import BaseApp, UiAction

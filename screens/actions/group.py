@@ -9,7 +9,9 @@ from collections.abc import Callable
 from functools import partial
 
 from hbcore.api.requests.failover import RunFailoverTest
-from hbcore.api.schema import HOOKS_RESOURCE, Action, GroupStatus
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.agents import HOOKS_RESOURCE
+from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.preview import has_preferred_node

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.messages import format_message
 from screens.base import BaseApp, UiAction
 from screens.pages.what_if import WhatIfPage

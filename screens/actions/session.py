@@ -8,7 +8,7 @@ from functools import partial
 
 from hbcore.api.client.public import format_action
 from hbcore.api.requests.config import build_undo_request
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.terminal.clipboard import copy_to_clipboard

@@ -12,7 +12,7 @@ from textual.containers import Horizontal, Vertical
 from textual.message import Message
 from textual.widgets import Input, Label
 
-from hbcore.api.schema import MAX_PIN_DURATION_S, Action, Scope
+from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, Scope
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import parse_duration

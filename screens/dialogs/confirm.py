@@ -23,7 +23,8 @@ from textual.screen import ModalScreen
 from textual.widgets import Button, Input, Label
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ActionPlan, DraftResult, PlannedEffect
+from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys

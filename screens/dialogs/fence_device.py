@@ -16,7 +16,7 @@ from hbcore.api.requests.fence import (
     FenceDeviceInfo,
     ListFenceAgents,
 )
-from hbcore.api.schema import AgentDetails
+from hbcore.api.schema.agents import AgentDetails
 from hbcore.messages import format_message
 from hbtui.state.model import AppModel
 from hbtui.views import fencing

@@ -14,7 +14,7 @@ from textual.widgets import Button, Static
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Tone

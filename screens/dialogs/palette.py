@@ -14,7 +14,8 @@ from typing import Any, cast
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content, Span
 
-from hbcore.api.schema import Action, ClusterStatus
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, parse_timestamp

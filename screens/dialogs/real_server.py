@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from hbcore.api.requests.load_balancer import AddServer
-from hbcore.api.schema import LvsService
+from hbcore.api.schema.lvs import LvsService
 from hbcore.messages import format_message
 from hbtui.widgets.form import FormField
 from hbtui.widgets.form_fields import build_range_validator, validate_word

@@ -11,7 +11,8 @@ from textual import work
 from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError, RecoveryOption
-from hbcore.api.schema import Action, Alarm
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import Alarm
 from hbcore.messages import format_message
 from hbtui.data.node_views import IncidentEntry
 from hbtui.state.model import AppModel

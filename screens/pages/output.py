@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from hbcore.api.client.public import ApiClient, ControlError, JournalFollower
-from hbcore.api.schema import JournalExcerpt, JournalParams
+from hbcore.api.schema.agents import JournalExcerpt, JournalParams
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
 from hbtui.state.model import AppModel

@@ -6,7 +6,7 @@ It only requests plans, so it is also available to viewers.
 from __future__ import annotations
 
 from hbcore.api.client.public import ApiClient
-from hbcore.api.schema import Action, ActionPlan
+from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.messages import format_message
 from hbtui.state.model import AppModel
 from hbtui.views import impact

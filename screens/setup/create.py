@@ -15,7 +15,7 @@ from hbcore.api.requests.alert import AddAlertRecipient
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.requests.health_check import CheckSettings, SetResourceCheck
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.formatting import split_names

@@ -13,7 +13,7 @@ from hbcore.admin.provision.facade import (
 )
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.adoption import ReleaseServices
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Glyphs, Tone

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hbcore.api.client.public import SEVERITIES
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel

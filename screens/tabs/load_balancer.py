@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import ApiClient
 from hbcore.api.requests.load_balancer import DrainServer, RemoveServer, RestoreServer
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.data.latency_history import SampleSeries

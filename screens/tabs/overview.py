@@ -8,7 +8,7 @@ from textual import events as textual_events
 from textual.app import ComposeResult
 from textual.containers import Vertical
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel

@@ -6,7 +6,7 @@ from textual.app import ComposeResult
 
 from hbcore.api.client.public import Risk, describe_acceptance, describe_risk, list_risks
 from hbcore.api.requests.risk import AcceptRisks, RevokeRiskAcceptance
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel

@@ -162,7 +162,8 @@ def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}
     unexpected = {name for name in requested if name not in TUI_ALLOWED_IMPORTS and name in trace.loaded}
-    assert {name for name in unexpected if not name.startswith(("hbcore.messages.", "hbcore.api.requests"))} == set()
+    packages = ("hbcore.messages.", "hbcore.api.schema.", "hbcore.api.requests")
+    assert {name for name in unexpected if not name.startswith(packages)} == set()
 
 
 def test_setup_screens_load_nothing_that_needs_linux() -> None:

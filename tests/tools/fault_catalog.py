@@ -21,7 +21,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.common_faults import read_view
 from tests.support.cluster.harness import Cluster

@@ -15,15 +15,11 @@ from textual import events
 from textual.command import CommandPalette
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import (
-    Action,
-    ActionPlan,
-    BackendCapabilities,
-    ClusterStatus,
-    JournalEntry,
-    Message,
-    SettleResult,
-)
+from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
+from hbcore.api.schema.agents import JournalEntry
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.protocol import BackendCapabilities
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.app import TABS, HbApp
 from hbtui.state.command_log import describe_result

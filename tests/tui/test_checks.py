@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.metrics.prometheus import build_metrics
 from hbcore.api.analysis.status_delta import apply_delta, compute_delta, stabilize
-from hbcore.api.schema import CheckState, CheckStatus, ClusterStatus
+from hbcore.api.schema.status import CheckState, CheckStatus, ClusterStatus
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbtui.state.model import AppModel

@@ -17,7 +17,9 @@ from rich.color import Color as RichColor
 from rich.color import ColorSystem
 from textual.color import Color
 
-from hbcore.api.schema import ActorInfo, Alarm, OperationOutput, OutputParams
+from hbcore.api.schema.agents import OperationOutput, OutputParams
+from hbcore.api.schema.base import ActorInfo
+from hbcore.api.schema.status import Alarm
 from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
 from screens.dialogs.confirm import ConfirmDialog

@@ -7,7 +7,10 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.requests.drbd import RecoverSplitBrain
-from hbcore.api.schema import Action, ApiStruct, ApplyResult, DraftResult, ReplicaStatus
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ReplicaStatus
 from hbtui.state.operation import Operation
 from screens.dialogs.split_brain import SplitBrainDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterEvent, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded
 from tests.support.tui.memory_cluster import get_connection
 from tests.support.tui.pilot import NARROW, running_tui

@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from hbcore.api.requests.fence import FenceCheck, FenceDeviceInfo, FencingInfo
 from hbcore.api.requests.link import RemoveLink
-from hbcore.api.schema import ClusterStatus, ConfiguredLink, FenceDeviceStatus, LocalSettings, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, ConfiguredLink, FenceDeviceStatus, LocalSettings
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.views import fencing, links
 from hbtui.views.glyphs import UNICODE

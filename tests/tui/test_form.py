@@ -5,7 +5,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.api.requests.load_balancer import AddServer
-from hbcore.api.schema import AgentDetails, AgentParameter, ConfigFinding, DraftResult
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbtui.widgets.form import FormField
 from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields, validate_ip_address, validate_port
 from screens.dialogs.form import FormDialog

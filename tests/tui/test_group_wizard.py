@@ -15,7 +15,9 @@ from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.requests.group import EditGroup, GroupSettings
-from hbcore.api.schema import ApiStruct, DraftParams, DrbdResourceInfo, GroupConfigParams, NodeInventory, ServiceInfo
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.changes import DraftParams
+from hbcore.api.schema.inventory import DrbdResourceInfo, GroupConfigParams, NodeInventory, ServiceInfo
 from hbcore.daemon.api.backend import ABILITIES
 from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog

@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ClusterEvent, HistoryRecord, HistorySegment
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment
 from hbtui.state.history_cursor import HistoryCursor
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui

@@ -18,7 +18,10 @@ from textual.geometry import Size
 
 from hbcore.api.analysis.status_delta import stabilize
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, ActionPlan, ActionResponse, ApiStruct, ClusterStatus, HistoryRecord
+from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.events import HistoryRecord
+from hbcore.api.schema.status import ClusterStatus
 from hbtui.state.model import AppModel
 from screens.dialogs.confirm import ConfirmDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status, large_status

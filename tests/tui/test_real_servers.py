@@ -7,7 +7,8 @@ import time
 from msgspec.structs import replace
 
 from hbcore.api.requests.load_balancer import AddServer
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbtui.widgets.live_table import LiveTable
 from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import NARROW, WIDE, running_tui

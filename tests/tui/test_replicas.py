@@ -11,7 +11,8 @@ from hbcore.admin.metrics.prometheus import build_metrics, format_metrics
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import list_risks
 from hbcore.api.analysis.status_delta import apply_delta, compute_delta, stabilize
-from hbcore.api.schema import ClusterStatus, Message, ReplicaStatus
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, ReplicaStatus
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbtui.state.model import AppModel

@@ -7,7 +7,9 @@ import pytest
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import UndoChange
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.schema import ApiStruct, ApplyResult, DraftResult, JobStatus, Message, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.base import ApiStruct, Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult, JobStatus
 from hbcore.messages import format_message
 from hbtui.views import validation
 from screens.dialogs.confirm import ConfirmDialog

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hbcore.api.client.public import list_risks
 from hbcore.api.requests.risk import AcceptRisks, RevokeRiskAcceptance
-from hbcore.api.schema import RiskAcceptance
+from hbcore.api.schema.status import RiskAcceptance
 from screens.tabs.risks import RisksTab
 from tests.support.tui.pilot import NARROW, running_tui
 

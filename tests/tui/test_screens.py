@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus, StateOverride
+from hbcore.api.schema.status import ClusterStatus, StateOverride
 from screens.tabs.configuration import ConfigurationTab
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status, make_group
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui

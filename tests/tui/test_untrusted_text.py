@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from hbcore.api.schema import Action, ActionPlan
+from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.messages import format_message
 from tests.support.tui.memory_cluster import degraded_status
 from tests.support.tui.pilot import NARROW, WIDE, running_tui

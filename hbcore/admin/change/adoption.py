@@ -16,7 +16,9 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy
-from hbcore.api.schema import ClusterStatus, ConfigFinding, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import parse_draft
 from hbcore.config.mounts import is_opaque_storage

@@ -20,7 +20,10 @@ from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ServiceCopy
-from hbcore.api.schema import ApplyResult, ClusterStatus, ConfigFinding, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import parse_draft
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef

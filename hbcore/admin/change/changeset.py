@@ -28,7 +28,8 @@ from hbcore.admin.change.version_sync import version_from_api, version_to_api
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
-from hbcore.api.schema import ConfigFinding, HaCfChange, PlannedEffect, ValidateConfigResult
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.replication import ConfigFinding, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft

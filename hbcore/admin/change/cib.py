@@ -35,7 +35,9 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_stock_agent
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport

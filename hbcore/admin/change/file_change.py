@@ -13,7 +13,9 @@ from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, HaCfChange, Message, SettingChange
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult, SettingChange
+from hbcore.api.schema.replication import ConfigFinding, HaCfChange
 from hbcore.config.edit.settings_edit import SettingsEditor
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import hbcore_yaml

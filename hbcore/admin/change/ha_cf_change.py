@@ -10,7 +10,7 @@ import hashlib
 from collections.abc import Iterable, Sequence
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import DirectiveEdit, HaCfChange, NodeChange
+from hbcore.api.schema.replication import DirectiveEdit, HaCfChange, NodeChange
 from hbcore.config.edit import ha_cf_edit, node_edit
 from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore
 

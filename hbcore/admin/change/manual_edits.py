@@ -9,7 +9,8 @@ from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encod
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ConfigFinding, LocalSettings
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import LocalSettings
 from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import SHARED_FILES, FileContents, VersionStore, select_shared

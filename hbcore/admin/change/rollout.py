@@ -25,24 +25,20 @@ from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarg
 from hbcore.api.errors import RETRYABLE_ERRORS
 from hbcore.api.methods import require_role
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import (
-    UNDO_VERB,
-    Action,
-    ApplyResult,
-    ClusterEvent,
-    ClusterStatus,
+from hbcore.api.schema.actions import UNDO_VERB, Action, PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.inventory import NodeInventory
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ForecastParams,
-    GroupStatus,
     HaCfChange,
-    LvsDirector,
-    Message,
     NodeChange,
-    NodeInventory,
-    PlannedEffect,
     ValidateConfigResult,
-    VersionRef,
 )
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, VersionRef
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups

@@ -27,7 +27,8 @@ from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema import ConfigFinding, ValidateConfigResult, VersionRef
+from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
+from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared

@@ -12,7 +12,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterStatus, ConfiguredLink, LinkStatus, LocalSettings, ValidateConfigResult
+from hbcore.api.schema.replication import ValidateConfigResult
+from hbcore.api.schema.status import ClusterStatus, ConfiguredLink, LinkStatus, LocalSettings
 from hbcore.model.config import Timing
 from hbcore.model.timing import can_coexist
 

@@ -19,7 +19,8 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
-from hbcore.api.schema import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, Message, NodeChange
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, NodeChange
 from hbcore.config.load import load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult

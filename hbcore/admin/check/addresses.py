@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import ip_address
 
-from hbcore.api.schema import ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService

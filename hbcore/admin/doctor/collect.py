@@ -37,7 +37,7 @@ from hbcore.api.node_facts import (
     UnknownFileOwner,
     UserFact,
 )
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, load_config, parse_draft
 from hbcore.config.mounts import iter_mounts

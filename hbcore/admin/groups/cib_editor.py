@@ -17,7 +17,7 @@ from hbcore.admin.groups.settings import Member, Policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.requests.resource import META_PREFIX, AddResource
-from hbcore.api.schema import GroupConfigInfo, ResourceConfigInfo
+from hbcore.api.schema.inventory import GroupConfigInfo, ResourceConfigInfo
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.cib import clones, constraint_edit, groups, policies, primitives, roles

@@ -12,7 +12,7 @@ from hbcore.admin import name_matching
 from hbcore.admin.change.cib import CibDraft
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import SetSetting, SettingInfo
-from hbcore.api.schema import ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.syntax.lines import find_closest
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import options

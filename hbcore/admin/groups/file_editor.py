@@ -26,7 +26,8 @@ from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, AgentPaths, ResolvedAgen
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.constraint import ConstraintInfo
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
-from hbcore.api.schema import ConfigFinding, GroupConfigInfo, ResourceConfigInfo
+from hbcore.api.schema.inventory import GroupConfigInfo, ResourceConfigInfo
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.edit.resource_spec import StoredResource

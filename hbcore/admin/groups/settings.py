@@ -13,7 +13,7 @@ from hbcore.admin import name_matching
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import META_PREFIX, PolicySettings
-from hbcore.api.schema import ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.parsers import hbcore_yaml, params
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int, parse_long_time_ns
 from hbcore.messages.coded_text import coded

@@ -26,7 +26,7 @@ from hbcore.agents.script import ScriptResult, build_environment
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy, ServiceState
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
 from hbcore.host.services import SystemdUnit, UnitActivation, query_activations, query_units

@@ -36,7 +36,7 @@ from hbcore.api.requests.alert import (
     RemoveAlertRecipient,
     SendTestAlert,
 )
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.edit import yaml_edit
 from hbcore.config.load import HBCORE_YAML, load_alert_targets
 from hbcore.config.parsers.alert_targets import URL

@@ -50,7 +50,8 @@ from hbcore.api.requests.config import (
     UndoChange,
     VersionSummary,
 )
-from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, HaCfChange
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding, HaCfChange
 from hbcore.api.undo_id import CONFIG_PREFIX, decode_record
 from hbcore.config.edit import ha_cf_edit, settings_edit
 from hbcore.config.parsers import hbcore_yaml

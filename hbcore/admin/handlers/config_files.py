@@ -21,7 +21,8 @@ from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, get_size_limit, parse_draft
 from hbcore.host.net.procfs_net import list_interfaces

@@ -31,15 +31,11 @@ from hbcore.api.requests.drbd import (
     VolumeCopy,
     format_amount,
 )
-from hbcore.api.schema import (
-    ApplyResult,
-    ClusterStatus,
-    ConfigFinding,
-    DraftResult,
-    GroupStatus,
-    Message,
-    RecoveryEventParams,
-)
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.events import RecoveryEventParams
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.drbd import recovery, state
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.drbd.tools import DrbdError

@@ -33,17 +33,11 @@ from hbcore.api.client.public import ApiClient, query_node
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.failover import MAX_ENDPOINTS, ListEndpoints, ProbeEndpoints, RunFailoverTest, TcpEndpoint
-from hbcore.api.schema import (
-    Action,
-    ActionPlan,
-    ApplyResult,
-    ClusterStatus,
-    ConfigFinding,
-    DraftResult,
-    GroupStatus,
-    LocationOverride,
-    Message,
-)
+from hbcore.api.schema.actions import Action, ActionPlan
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
 from hbcore.host.net import procfs_net
 from hbcore.messages.coded_text import join_sentences
 from hbcore.pacemaker import snapshot

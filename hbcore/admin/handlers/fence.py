@@ -41,7 +41,9 @@ from hbcore.api.requests.fence import (
     ListFenceDevices,
     RemoveFenceDevice,
 )
-from hbcore.api.schema import AgentDetails, ApplyResult, ConfigFinding
+from hbcore.api.schema.agents import AgentDetails
+from hbcore.api.schema.changes import ApplyResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER

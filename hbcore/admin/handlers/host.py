@@ -41,7 +41,7 @@ from hbcore.api.requests.host import (
     StopDaemon,
     SuspendGroups,
 )
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
 from hbcore.config.load import parse_draft
 from hbcore.host.firewall.inspect_nftables import read_ruleset

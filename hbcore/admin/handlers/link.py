@@ -13,7 +13,7 @@ from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
 from hbcore.admin.name_matching import resolve_name
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.link import AddLink, RemoveLink
-from hbcore.api.schema import ConfigFinding, DirectiveEdit, HaCfChange
+from hbcore.api.schema.replication import ConfigFinding, DirectiveEdit, HaCfChange
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf_links import DEFAULT_PORT, MCAST_EXAMPLE
 from hbcore.host.net.procfs_net import PROC, list_local_addresses

@@ -25,7 +25,7 @@ from hbcore.api.requests.migration import (
     NodeMigrationState,
     RunMigrationStep,
 )
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.migration_files import RETIRED_FILE
 from hbcore.messages.coded_text import coded

@@ -31,7 +31,9 @@ from hbcore.api.requests.nodes import (
     RemoveNode,
     ReplaceNode,
 )
-from hbcore.api.schema import ApplyResult, ConfigFinding, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import node_edit
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import load_config, parse_draft

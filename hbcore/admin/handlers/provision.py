@@ -36,7 +36,7 @@ from hbcore.api.requests.provision import (
     ReadStatus,
     SurveyHost,
 )
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.host.net import procfs_net
 from hbcore.host.services import (
     has_systemd,

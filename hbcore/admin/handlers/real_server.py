@@ -11,7 +11,8 @@ from pathlib import Path
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, plan_change, plan_pacemaker_change
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.real_server import SetUpBackend
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.host.net import real_server as host_setup
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.real_server import RealServerPlan

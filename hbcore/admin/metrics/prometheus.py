@@ -14,13 +14,13 @@ from typing import Literal, get_args
 from msgspec import Struct
 
 from hbcore.api.analysis.health import HealthState, evaluate_health
-from hbcore.api.schema import (
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.status import (
     CheckState,
     ClusterStatus,
     GroupState,
     GroupStatus,
     LinkState,
-    LvsDirector,
     NodeState,
     ProtectionLevel,
     ReplicationState,

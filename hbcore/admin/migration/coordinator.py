@@ -24,7 +24,9 @@ from hbcore.api.requests.migration import (
     MigrationStep,
     RunMigrationStep,
 )
-from hbcore.api.schema import ApplyResult, ConfigFinding, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.replication import ConfigFinding
 
 COMMAND = f"hbctl {BeginMigration.COMMAND}"
 StepCallback = Callable[[MigrationStep, str, Message], object]  # the step that is about to run, its node and its text

@@ -30,7 +30,8 @@ from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.migration import HandoverExport, MigratedResource, MigrationPlan
-from hbcore.api.schema import ClusterStatus, ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.net.interface_table import InterfaceTable

@@ -34,7 +34,9 @@ from hbcore.api.requests.migration import (
     MigrationStep,
     RunMigrationStep,
 )
-from hbcore.api.schema import Action, ClusterStatus, Message
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import load_config
 from hbcore.host import watchdog
 from hbcore.host.firewall.guard import Guard

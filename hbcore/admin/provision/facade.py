@@ -37,7 +37,8 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.requests.nodes import AddNode, ReplaceNode
-from hbcore.api.schema import ApplyResult, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 
 __all__ = [
     "CheckState",

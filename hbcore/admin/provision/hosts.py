@@ -18,7 +18,7 @@ from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey, SurveyHost
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import authkeys

@@ -26,7 +26,8 @@ from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, Provisi
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
-from hbcore.api.schema import DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Media, Severity

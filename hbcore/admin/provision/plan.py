@@ -20,7 +20,9 @@ from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.requests.host import InstallService, StartDaemon
 from hbcore.api.requests.provision import ReadStatus
-from hbcore.api.schema import ClusterStatus, DraftResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded, join_sentences

@@ -35,7 +35,8 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.requests.provision import HostSubnet
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema import ClusterStatus, GroupStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.config.load import HBCORE_YAML, parse_draft
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax import values

@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from hbcore.admin.report.timeline import NodeHistory
 from hbcore.api.analysis.clocks import align_clocks
 from hbcore.api.client.public import ApiClient, ControlError, replay_records
-from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord
+from hbcore.api.schema.status import ClusterStatus
 
 MAX_RECENT_EVENTS = 1000  # from memory: the last ones may not be on disk yet, or the disk may be full
 CLOCK_TOLERANCE_S = 2.0  # smaller offsets are ignored

@@ -17,7 +17,8 @@ from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident, list_incidents
 from hbcore.api.analysis.outages import Outage, find_outages
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 
 SPLIT_BRAIN_EVENTS = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
 MAX_RECENT_EVENTS = 2000  # for each status, as in the TUI

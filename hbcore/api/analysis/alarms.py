@@ -11,7 +11,7 @@ from typing import Literal, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import Alarm
+from hbcore.api.schema.status import Alarm
 
 AlarmSeverity = Literal["warning", "critical"]
 SummaryFlag = Literal["", "contact", "ping", "group", "host", "fence-device", "balancer", "diverged"]

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import get_argument
 
 CLOCK_DIFFERS = "clock-differs"  # found at the first comparison, so it applies to earlier events too

@@ -22,13 +22,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import (
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import (
     Alarm,
     CheckStatus,
     ClusterStatus,
     FenceDeviceStatus,
     GroupStatus,
-    Message,
     NodeStatus,
     PartitionStatus,
     ReplicaStatus,

@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import get_args
 
-from hbcore.api.schema import ClusterEvent, ClusterStatus, EventSeverity, EventsParams
+from hbcore.api.schema.events import ClusterEvent, EventSeverity, EventsParams
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.short_names import build_short_names
 
 SEVERITIES: tuple[EventSeverity, ...] = get_args(EventSeverity)  # in ascending order

@@ -16,7 +16,8 @@ from typing import Literal
 from msgspec import UNSET, Struct, UnsetType
 
 from hbcore.api.analysis.alarms import GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING, get_alarm_kind
-from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus, TextStruct
+from hbcore.api.schema.base import TextStruct
+from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded
 from hbcore.messages.i18n import _
 

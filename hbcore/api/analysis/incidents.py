@@ -37,7 +37,10 @@ from hbcore.api.analysis.health import (
 )
 from hbcore.api.analysis.node_losses import OFF_STATES, TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages, format_downtime, prepare_events
-from hbcore.api.schema import Action, Alarm, ApiStruct, ClusterEvent, ClusterStatus, GroupStatus, Message
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import ApiStruct, Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import DataArgument, coded, get_argument, join_reasons, ref_of
 from hbcore.messages.short_names import build_short_names
 from hbcore.messages.text_width import display_width

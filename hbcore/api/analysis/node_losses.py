@@ -7,7 +7,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import get_argument
 
 TAKEN_OVER = "taken-over"

@@ -21,7 +21,9 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.api.analysis.clocks import align_clocks
-from hbcore.api.schema import ClusterEvent, ClusterStatus, GroupStatus, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import DataArgument, coded, get_argument, ref_of
 from hbcore.messages.time_format import format_duration, format_estimate
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hbcore.api.schema import ClusterStatus, GroupStatus, ReplicaStatus, ReplicationState
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, ReplicaStatus, ReplicationState
 from hbcore.messages import format_message
 
 _WORST_FIRST: tuple[ReplicationState, ...] = (

@@ -16,7 +16,8 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus, GroupStatus, Message, RiskAcceptance
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, RiskAcceptance
 from hbcore.messages import CATALOG, format_message
 from hbcore.messages.coded_text import get_argument
 from hbcore.messages.i18n import first_sentence

@@ -18,7 +18,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 
 # "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "one-way": the second
 # receives the first's, but not vice versa. "placement": they are in contact, but disagree about where a group runs.

@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.analysis.cluster_view import split_nodes
 from hbcore.api.analysis.split_brain import Contradiction, NodeView
-from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, GroupStatus
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import Acknowledgment, Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 

@@ -12,17 +12,16 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.api.schema import (
+from hbcore.api.schema.events import HistoryRecord, StatusDelta
+from hbcore.api.schema.status import (
     CheckStatus,
     ClusterStatus,
     GroupStatus,
-    HistoryRecord,
     LinkStatus,
     NodeStatus,
     PingNodeStatus,
     ReplicaStatus,
     ResourceStatus,
-    StatusDelta,
 )
 
 T = TypeVar("T", bound=msgspec.Struct)

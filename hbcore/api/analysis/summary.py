@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 
-from hbcore.api.schema import (
+from hbcore.api.schema.status import (
     CheckState,
     ClusterStatus,
     FenceDeviceStatus,

@@ -17,7 +17,8 @@ from hbcore.api.client.connection import ApiClient
 from hbcore.api.client.session import MANUAL_RETRY_CODES
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.schema import ApplyParams, ApplyResult, JobStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyParams, ApplyResult, JobStatus
 
 RECONNECT_TIMEOUT_S = 30.0
 RECONNECT_NOTICE_S = 3.0  # longer than a reload of the daemon usually takes

@@ -32,66 +32,54 @@ from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope
-from hbcore.api.schema import (
-    API_VERSION,
+from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
     ActionResponse,
+    ExclusionAnswer,
+    ExclusionParams,
+    PlannedEffect,
+    SettleParams,
+    SettleResult,
+)
+from hbcore.api.schema.agents import (
     AgentClass,
     AgentDetails,
     AgentParams,
     AgentsParams,
-    ApiStruct,
-    ApplyParams,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
+from hbcore.api.schema.base import ApiStruct, EmptyPayload, Operation, Role
+from hbcore.api.schema.changes import ApplyParams, DraftParams, DraftResult, JobParams, JobStatus, QueryParams
+from hbcore.api.schema.events import (
     ClusterEvent,
-    ClusterStatus,
+    EventSeverity,
+    EventsParams,
+    HistoryParams,
+    HistorySegment,
+    RecoveryEventParams,
+)
+from hbcore.api.schema.inventory import GroupConfigInfo, GroupConfigParams, InventoryParams, NodeInventory
+from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
+from hbcore.api.schema.protocol import API_VERSION, HelloParams, PingReply, RpcRequest, RpcResponse, ServerHello
+from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
     ConfigVersionsParams,
-    DirectorsParams,
-    DraftParams,
-    DraftResult,
-    EmptyPayload,
-    EventSeverity,
-    EventsParams,
-    ExclusionAnswer,
-    ExclusionParams,
     ForecastParams,
-    FullStatusParams,
-    GroupConfigInfo,
-    GroupConfigParams,
     HaCfChange,
-    HelloParams,
-    HistoryParams,
-    HistorySegment,
     InstallConfigParams,
     InstallConfigResult,
-    InventoryParams,
-    JobParams,
-    JobStatus,
-    JournalExcerpt,
-    JournalParams,
-    LvsDirector,
     NodeChange,
-    NodeInventory,
-    Operation,
-    OperationOutput,
-    OutputParams,
-    PingReply,
-    PlannedEffect,
-    QueryParams,
-    RecoveryEventParams,
-    Role,
-    RpcRequest,
-    RpcResponse,
     SecretsParams,
     SecretsResult,
-    ServerHello,
-    SettleParams,
-    SettleResult,
     ValidateConfigParams,
     ValidateConfigResult,
 )
+from hbcore.api.schema.status import ClusterStatus, FullStatusParams
 
 T = TypeVar("T")
 FileContents = Mapping[str, bytes | None]  # as in `ConfigVersionInfo.files`

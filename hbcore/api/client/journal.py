@@ -8,15 +8,10 @@ from msgspec.structs import replace
 
 from hbcore.api.client.connection import ApiClient
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import (
-    ClusterEvent,
-    ClusterStatus,
-    GroupStatus,
-    JournalExcerpt,
-    JournalParams,
-    Message,
-    ResourceStatus,
-)
+from hbcore.api.schema.agents import JournalExcerpt, JournalParams
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, ResourceStatus
 from hbcore.messages.coded_text import coded, get_argument
 
 MAX_JOURNALS = 12  # each takes a process on its node for every poll

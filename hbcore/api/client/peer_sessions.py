@@ -26,7 +26,9 @@ from hbcore.api.client.session import MANUAL_RETRY_CODES, ClientSession, Disconn
 from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, ClusterStatus, NodeStatus, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus, NodeStatus
 from hbcore.api.server.listener import default_socket_path
 from hbcore.api.tasks import run_until_first_done
 

@@ -15,7 +15,7 @@ import msgspec
 from hbcore.api.client.transport import RETRY_INTERVAL_S, connect_socket, should_reconnect, translate_connect_error
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, decode_envelope
-from hbcore.api.schema import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
+from hbcore.api.schema.protocol import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
 
 _HELLO_TIMEOUT_S = 8.0
 

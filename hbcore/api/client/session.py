@@ -21,7 +21,9 @@ from hbcore.api.client.connection import ApiClient, EventUpdate, StatusUpdate, c
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, EventsParams, Role, ServerHello
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent, EventsParams
+from hbcore.api.schema.protocol import ServerHello
 
 BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)

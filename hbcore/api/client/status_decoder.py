@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from hbcore.api.sanitize import decode, decode_envelope, is_safe_line
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 
 
 class _RawGroupsStatus(ClusterStatus, frozen=True, kw_only=True):

@@ -14,7 +14,7 @@ from msgspec import inspect
 from msgspec.structs import replace
 
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema import ApiStruct, TextStruct
+from hbcore.api.schema.base import ApiStruct, TextStruct
 from hbcore.messages import i18n
 from hbcore.messages.coded_text import localize
 

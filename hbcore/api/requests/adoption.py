@@ -9,7 +9,7 @@ from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.config_files import MAX_FILES
-from hbcore.api.schema import ApiStruct
+from hbcore.api.schema.base import ApiStruct
 
 MAX_ITEMS = 16384  # more than the resources of the largest configuration
 _Files = Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 from msgspec import UNSET, Meta, UnsetType
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import TextStruct
+from hbcore.api.schema.base import TextStruct
 from hbcore.messages.coded_text import MessageRef
 
 NAME_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9_-]{0,39}$"

@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Generic, TypeVar, get_args, get_origin
 
 import msgspec
 
-from hbcore.api.schema import ApiStruct
+from hbcore.api.schema.base import ApiStruct
 from hbcore.redact import mask_secrets
 
 ResultT = TypeVar("ResultT")

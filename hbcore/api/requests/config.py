@@ -8,7 +8,9 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS, UNDO_VERB, Action, ApiStruct, ConfigFinding
+from hbcore.api.schema.actions import ACTION_UNDO_PREFIX, MAX_UNDO_ID_CHARS, UNDO_VERB, Action
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.replication import ConfigFinding
 
 VersionNumber = Annotated[int, Meta(ge=1, le=2**31)]
 FileName = Literal["ha.cf", "haresources", "hbcore.yaml", "ldirectord.cf"]
@@ -60,7 +62,7 @@ class DiffConfig(QueryRequest[ConfigDiff], frozen=True, kw_only=True):
 
 
 class VersionSummary(ApiStruct, frozen=True, kw_only=True):
-    """One entry in a node's history. See `hbcore.api.schema.ConfigVersionInfo` for the other fields.
+    """One entry in a node's history. See `hbcore.api.schema.replication.ConfigVersionInfo` for the other fields.
 
     Attributes:
         number: Its number in the cluster.

@@ -8,7 +8,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct, ConfigFinding
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.replication import ConfigFinding
 
 MAX_FILES = 1024
 

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct
+from hbcore.api.schema.base import ApiStruct
 
 ConstraintKind = Literal["runs-with", "never-with", "starts-after", "prefers", "avoids"]
 ConstraintRole = Literal["started", "promoted", "unpromoted"]

@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct, Message
+from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
 

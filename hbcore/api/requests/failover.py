@@ -7,7 +7,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct
+from hbcore.api.schema.base import ApiStruct
 
 MAX_PORTS = 16
 MAX_ENDPOINTS = 64  # a node connects to all of them at once

@@ -10,7 +10,9 @@ from typing import Any, Literal
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.resource import ParameterValues
-from hbcore.api.schema import AgentDetails, ApiStruct, ConfigFinding, Message
+from hbcore.api.schema.agents import AgentDetails
+from hbcore.api.schema.base import ApiStruct, Message
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.redact import MASK, is_secret_name
 
 FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]

@@ -8,7 +8,8 @@ from msgspec import Meta
 
 from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct, ClusterStatus
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.status import ClusterStatus
 
 InstallPrefix = Annotated[str, Meta(pattern="^/", max_length=1024)]
 StopTimeout = Annotated[float, Meta(gt=0, le=3600)]

@@ -9,7 +9,8 @@ from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.host import NodeDescription
-from hbcore.api.schema import ApiStruct, ConfigFinding
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.replication import ConfigFinding
 
 ForwardStep = Literal[
     "record", "freeze", "install", "start", "observe", "retire", "prepare", "commit", "verify", "finish", "cleanup"

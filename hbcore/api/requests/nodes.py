@@ -7,7 +7,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import ApiStruct
+from hbcore.api.schema.base import ApiStruct
 
 MAX_LINKS = 16
 _Word = Annotated[str, Meta(pattern=r"\A[^\s#\\]{1,255}\Z")]

@@ -9,7 +9,8 @@ from msgspec import Meta
 from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.base import QueryRequest
 from hbcore.api.requests.config_files import MAX_FILES
-from hbcore.api.schema import ApiStruct, ClusterStatus
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.status import ClusterStatus
 
 MAX_ITEMS = 512  # 32 nodes on 16 networks
 _Ipv4Address = Annotated[str, Meta(pattern=r"\A\d{1,3}(\.\d{1,3}){3}\Z")]

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.api.schema import Role
+from hbcore.api.schema.base import Role
 
 OPERATOR_GROUP, VIEWER_GROUP = "haclient", "haviewer"
 GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "operator", VIEWER_GROUP: "viewer"}  # highest role first

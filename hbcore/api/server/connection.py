@@ -31,36 +31,22 @@ from hbcore.api.methods import (
     require_role,
 )
 from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
-from hbcore.api.schema import (
+from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, ExclusionParams, SettleParams
+from hbcore.api.schema.agents import AgentParams, AgentsParams, JournalParams, OutputParams
+from hbcore.api.schema.base import ActorInfo, ApiStruct, Role
+from hbcore.api.schema.changes import ApplyParams, RequestParams
+from hbcore.api.schema.events import ClusterEvent, EventsParams, HistoryParams
+from hbcore.api.schema.lvs import DirectorsParams
+from hbcore.api.schema.protocol import (
     API_VERSION,
-    Action,
-    ActionPlan,
-    ActionResponse,
-    ActorInfo,
-    AgentParams,
-    AgentsParams,
-    ApiStruct,
-    ApplyParams,
-    ChecksParams,
-    ClusterEvent,
-    ClusterStatus,
-    DirectorsParams,
-    EventsParams,
-    ExclusionParams,
-    FullStatusParams,
     HelloParams,
-    HistoryParams,
-    JournalParams,
-    OutputParams,
     PingReply,
-    RequestParams,
-    Role,
     RpcError,
     RpcRequest,
     RpcResponse,
     ServerHello,
-    SettleParams,
 )
+from hbcore.api.schema.status import ChecksParams, ClusterStatus, FullStatusParams
 from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE, LogQuota

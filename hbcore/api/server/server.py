@@ -19,13 +19,10 @@ import msgspec
 from hbcore.api.backend import ClusterBackend
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import MAX_REQUEST_BYTES
-from hbcore.api.schema import (
-    ClusterEvent,
-    ClusterStatus,
-    Role,
-    RpcError,
-    RpcResponse,
-)
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import RpcError, RpcResponse
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import auth, listener
 from hbcore.api.server.auth import CallerCredentials
 from hbcore.api.server.connection import ClientConnection, StatusCache

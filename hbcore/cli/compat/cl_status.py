@@ -16,7 +16,7 @@ from typing import NoReturn
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 
 EXIT_OK, EXIT_FAILURE, EXIT_BAD_PARAMETER, EXIT_TIMEOUT, EXIT_UNKNOWN = 0, 1, 11, 12, 13

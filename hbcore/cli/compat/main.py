@@ -16,7 +16,7 @@ from hbcore import reopen_closed_streams
 from hbcore.messages import format_message, i18n
 
 if TYPE_CHECKING:
-    from hbcore.api.schema import ClusterStatus
+    from hbcore.api.schema.status import ClusterStatus
 
 EXIT_OK, EXIT_FAILURE = 0, 1
 SCOPES = ("all", "local", "foreign", "failback")

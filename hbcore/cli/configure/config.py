@@ -22,7 +22,7 @@ from hbcore.api.requests.config import (
     SetSetting,
     ShowConfig,
 )
-from hbcore.api.schema import ConfigFinding
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import (

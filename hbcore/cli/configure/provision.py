@@ -10,7 +10,7 @@ from hbcore.admin.channel import AdminChannel, open_channel
 from hbcore.admin.provision.hosts import is_local_root
 from hbcore.admin.provision.plan import WAIT_TIMEOUT_S, ProvisionOutcome, ProvisionPlan
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.cli.command import Invocation
 from hbcore.cli.diagnose.doctor import finding_to_json, format_finding
 from hbcore.cli.hbctl import EXIT_CODES

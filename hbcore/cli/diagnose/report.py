@@ -21,7 +21,7 @@ from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.api.sanitize import sanitize_text
-from hbcore.api.schema import ClusterStatus, ReplicaStatus
+from hbcore.api.schema.status import ClusterStatus, ReplicaStatus
 from hbcore.cli import render
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, command, option

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view, find_acknowledgment
-from hbcore.api.schema import Action, Alarm
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import Alarm
 from hbcore.cli.command import Invocation, argument, command, confirmation_options, option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message

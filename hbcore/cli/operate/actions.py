@@ -22,7 +22,8 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import MAX_PIN_DURATION_S, Action, ActionPlan, ClusterStatus, Scope, SettleResult
+from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, ActionPlan, Scope, SettleResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.command import HbctlCommand, Invocation, action_options, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice

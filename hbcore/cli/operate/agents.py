@@ -19,18 +19,18 @@ from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.journal import JournalFollower
 from hbcore.api.client.peer_sessions import resolve_node_target
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import (
+from hbcore.api.schema.agents import (
     HOOKS_RESOURCE,
     MAX_JOURNAL_ENTRIES,
     AgentClass,
     AgentDetails,
     AgentParameter,
-    ClusterStatus,
     JournalExcerpt,
     JournalParams,
-    Operation,
     OperationOutput,
 )
+from hbcore.api.schema.base import Operation
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_NOT_PERMITTED, EXIT_OK, print_json, print_lines, print_notice

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from hbcore.api.requests.drbd import CompareCopies, RecoverSplitBrain
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import Invocation, action_options, argument, command, job_options, option

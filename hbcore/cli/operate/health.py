@@ -15,7 +15,7 @@ from msgspec import Struct, structs
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
 from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
 from hbcore.api.client.public import ApiClient, ControlError, Incident, fetch_cluster_view, fetch_incidents
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import Invocation, command
 from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.operate.metrics import query_as_viewer

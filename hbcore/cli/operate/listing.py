@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.admin import name_matching
 from hbcore.api.analysis.replicas import list_resource_replicas
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterStatus, GroupStatus, ResourceStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus, ResourceStatus
 from hbcore.cli import status_text
 from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.operate.status import query_status

@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.cli.command import Invocation, command
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines
 from hbcore.cli.render import Colorizer, StateLabel, format_duration, format_titled_table

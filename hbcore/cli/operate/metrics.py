@@ -20,7 +20,7 @@ import click
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
 from hbcore.api.client.public import ApiClient, ControlError, parse_target, query_node
-from hbcore.api.schema import LvsDirector
+from hbcore.api.schema.lvs import LvsDirector
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES
 from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json, print_notice

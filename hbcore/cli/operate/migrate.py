@@ -10,7 +10,7 @@ import msgspec
 
 from hbcore.admin.migration import coordinator
 from hbcore.api.requests.migration import MigrationStep
-from hbcore.api.schema import Message
+from hbcore.api.schema.base import Message
 from hbcore.cli.changes import review_plan
 from hbcore.cli.command import Invocation, command, confirmation_options, option
 from hbcore.cli.operate.service import bypass_socket

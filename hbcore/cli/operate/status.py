@@ -16,7 +16,8 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, ClusterStatus, EventSeverity, EventsParams
+from hbcore.api.schema.events import ClusterEvent, EventSeverity, EventsParams
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render, status_text
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice

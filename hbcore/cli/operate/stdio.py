@@ -22,7 +22,8 @@ from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.client.target import parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import ROLE_RANK
-from hbcore.api.schema import HelloParams, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.protocol import HelloParams
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.output import EXIT_OK
 from hbcore.messages import i18n

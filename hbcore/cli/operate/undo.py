@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hbcore.api.requests.config import build_undo_request
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, command, edit_options, timeout_option
 from hbcore.cli.operate.actions import run_action

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from hbcore.agents.catalog import AgentCatalogEntry
-from hbcore.api import schema
 from hbcore.api.errors import make_message
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
 
 
-def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
+def to_api_agent(name: str, entry: AgentCatalogEntry) -> AgentDetails:
     """Return the API description of an agent. `name` is the name as the client specified it."""
     parameters = [
-        schema.AgentParameter(
+        AgentParameter(
             name=p.name,
             required=p.required,
             type=p.content_type,
@@ -21,7 +21,7 @@ def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
         )
         for p in entry.metadata.parameters
     ]
-    return schema.AgentDetails(
+    return AgentDetails(
         name=name,
         kind=entry.agent_class,
         path=entry.path,

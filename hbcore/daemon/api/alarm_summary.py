@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from hbcore.api.analysis.alarms import ALARMS, SummaryFlag, make_alarm
 from hbcore.api.analysis.health import classify_alarm
-from hbcore.api.schema import Alarm
+from hbcore.api.schema.status import Alarm
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import AlarmFlag
 

@@ -12,7 +12,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
-from hbcore.api.schema import Alarm, LvsDirector
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.status import Alarm
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.reasons import (
     build_reason_args,

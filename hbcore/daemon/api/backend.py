@@ -18,12 +18,33 @@ from msgspec.structs import replace
 
 from hbcore.agents.catalog import AgentCatalog
 from hbcore.agents.output import OutputStore
-from hbcore.api import schema
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
+from hbcore.api.schema.actions import (
+    Action,
+    ActionPlan,
+    ActionResponse,
+    ExclusionAnswer,
+    ExclusionParams,
+    PlannedEffect,
+    SettleResult,
+)
+from hbcore.api.schema.agents import (
+    AgentDetails,
+    AgentsParams,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
+from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message
+from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.protocol import BackendCapabilities
+from hbcore.api.schema.replication import ForecastParams
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
@@ -59,7 +80,7 @@ DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE,
 FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
-ABILITIES = schema.BackendCapabilities(
+ABILITIES = BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete", "disable"],
@@ -106,7 +127,7 @@ class DaemonBackend:
         self._repetitions: dict[int, Repetition] = {}  # by command ID
 
     @property
-    def capabilities(self) -> schema.BackendCapabilities:
+    def capabilities(self) -> BackendCapabilities:
         return ABILITIES
 
     def get_status(self) -> ClusterStatus:
@@ -115,11 +136,11 @@ class DaemonBackend:
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return self._event_log.query(since, limit, local_only=local_only)
 
-    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         remote = [] if local_only else await self._peers.fetch_output(params)
         return sorted([*self._get_local_output(params), *remote], key=lambda output: output.at)
 
-    def _get_local_output(self, params: schema.OutputParams) -> list[schema.OperationOutput]:
+    def _get_local_output(self, params: OutputParams) -> list[OperationOutput]:
         outputs = self._outputs.find(params.group, params.resource, params.operation or "")
         fields = [
             {
@@ -137,9 +158,9 @@ class DaemonBackend:
             }
             for output in outputs
         ]
-        return msgspec.convert(fields, list[schema.OperationOutput])
+        return msgspec.convert(fields, list[OperationOutput])
 
-    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
         state = self._engine.state
         if params.node not in ("", state.node_name):
             return await self._peers.fetch_journal(params)
@@ -158,27 +179,27 @@ class DaemonBackend:
         )
         return merge_statuses(self._build_status(), [*in_contact, *cut_off])
 
-    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         local = [
             replace(director, node=self._engine.state.node_name) for director in await self._directors.fetch_statuses()
         ]
         return local if local_only else [*local, *await self._peers.fetch_directors()]
 
-    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment | msgspec.Raw:
+    async def get_history(self, params: HistoryParams) -> HistorySegment | msgspec.Raw:
         if params.node in ("", self._engine.state.node_name):
             return await self._history.read(params.at)
         return await self._peers.fetch_history(params)
 
-    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
+    async def list_agents(self, params: AgentsParams) -> list[str]:
         return [] if params.fencing else await self._catalog.list_agents(params.kind or "")
 
-    async def describe_agent(self, name: str) -> schema.AgentDetails:
+    async def describe_agent(self, name: str) -> AgentDetails:
         return to_api_agent(name, await self._catalog.describe(name))
 
-    async def plan_action(self, action: Action) -> schema.ActionPlan:
+    async def plan_action(self, action: Action) -> ActionPlan:
         return (await self._plan(action))[1]
 
-    async def _plan(self, action: Action) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
+    async def _plan(self, action: Action) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
         """Like `_make_plan`, but first fetch what the plan depends on outside the engine."""
         if self._migration is not None:
             await self._migration.refresh(action.verb)
@@ -224,7 +245,7 @@ class DaemonBackend:
 
     def _make_plan(
         self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = ()
-    ) -> tuple[CommandPlan | Repetition | None, schema.ActionPlan]:
+    ) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
             return None, self._make_empty_plan(action, level=1)
@@ -305,28 +326,28 @@ class DaemonBackend:
         messages = [self._make_message(condition.code, condition.args) for condition in unmet]
         return SettleResult(done=done, ok=ok, messages=messages, elapsed_ms=elapsed_ns / 1e6)
 
-    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
         if self.drbd is None:
-            return schema.ExclusionAnswer(result="refused")
+            return ExclusionAnswer(result="refused")
         result = await self.drbd.request_exclusion(params.resource, params.token)
-        return msgspec.convert({"result": result.value if result else "pending"}, schema.ExclusionAnswer)
+        return msgspec.convert({"result": result.value if result else "pending"}, ExclusionAnswer)
 
-    async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
-        if isinstance(params, schema.ForecastParams):
+    async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
+        if isinstance(params, ForecastParams):
             self._config_worker.expect_change()
             return self._forecast_config(params, await self._fetch_held_groups(is_failback_new=False))
-        if isinstance(params, schema.RecoveryEventParams):
+        if isinstance(params, RecoveryEventParams):
             self._log_recovery(params)
-            return schema.EmptyPayload()
+            return EmptyPayload()
         return await self._config_worker.call(method, params)
 
-    def _log_recovery(self, params: schema.RecoveryEventParams) -> None:
+    def _log_recovery(self, params: RecoveryEventParams) -> None:
         args = (("group", params.group), ("discarded", params.discarded), ("kept", params.kept))
         actor = events.Actor(name=params.by, reason=params.reason)
         severity = "error" if params.stage == "failed" else "warning"
         self._event_log.write(LogEvent(f"split-brain-{params.stage}", args, severity, about=params.group, actor=actor))
 
-    def _forecast_config(self, params: schema.ForecastParams, held: Iterable[str]) -> list[schema.PlannedEffect]:
+    def _forecast_config(self, params: ForecastParams, held: Iterable[str]) -> list[PlannedEffect]:
         state = dataclasses.replace(self._engine.state, damped_on_peers=tuple(held))
         now_ns = clock.now_ns()
         try:
@@ -385,8 +406,8 @@ class DaemonBackend:
                 )
         return command
 
-    def _make_empty_plan(self, action: Action, *, level: int = 0) -> schema.ActionPlan:
-        return schema.ActionPlan(
+    def _make_empty_plan(self, action: Action, *, level: int = 0) -> ActionPlan:
+        return ActionPlan(
             action=action.verb,
             command=format_action(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
@@ -409,7 +430,7 @@ class DaemonBackend:
 
     def _to_api_effects(
         self, steps: Iterable[PlanStep], names: Mapping[str, str], *, is_node_loss: bool = False
-    ) -> list[schema.PlannedEffect]:
+    ) -> list[PlannedEffect]:
         effects = []
         for step in steps:
             args = _format_args(step.code, (("group", step.subject), *step.args), names)
@@ -426,14 +447,14 @@ class DaemonBackend:
                 "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
                 "message": message,
             }
-            effects.append(msgspec.convert(fields, schema.PlannedEffect))
+            effects.append(msgspec.convert(fields, PlannedEffect))
         if all(effect.kind != "move" for effect in effects):
             return effects
         return add_measured_downtime(
             effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
         )
 
-    def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> schema.ActionPlan:
+    def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
             args = name_groups(plan.refused, plan.refused_args, names)

@@ -17,15 +17,9 @@ from hbcore import python_argv
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
-from hbcore.api.schema import (
-    ApiStruct,
-    EmptyPayload,
-    InstallConfigResult,
-    JobParams,
-    Message,
-    SecretsParams,
-    SecretsResult,
-)
+from hbcore.api.schema.base import ApiStruct, EmptyPayload, Message
+from hbcore.api.schema.changes import JobParams
+from hbcore.api.schema.replication import InstallConfigResult, SecretsParams, SecretsResult
 from hbcore.host.process.fork_client import ForkClient
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncStep

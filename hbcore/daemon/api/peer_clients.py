@@ -30,17 +30,11 @@ from hbcore.api.client.public import (
     EventUpdate,
 )
 from hbcore.api.errors import make_message
-from hbcore.api.schema import (
-    ClusterEvent,
-    HistoryParams,
-    JournalExcerpt,
-    JournalParams,
-    LvsDirector,
-    Message,
-    OperationOutput,
-    OutputParams,
-    SecretsResult,
-)
+from hbcore.api.schema.agents import JournalExcerpt, JournalParams, OperationOutput, OutputParams
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent, HistoryParams
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.replication import SecretsResult
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
 from hbcore.model.effects import LogCallback

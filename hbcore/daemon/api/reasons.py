@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import GroupState, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import GroupState
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import controller, reconcile
 from hbcore.engine.groups.blockers import Blocker

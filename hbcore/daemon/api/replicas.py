@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from hbcore.api.analysis.alarms import RaiseAlarm
-from hbcore.api.schema import Message, ReplicaStatus, ReplicationState
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ReplicaStatus, ReplicationState
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.log_buffer import abbreviate_names

@@ -13,10 +13,32 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.api import schema
 from hbcore.api.errors import make_message
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, Message, Protection
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import API_VERSION
+from hbcore.api.schema.status import (
+    Acknowledgment,
+    Alarm,
+    CheckState,
+    ClusterStatus,
+    EffectiveSetting,
+    FenceDeviceStatus,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    NodeState,
+    NodeStatus,
+    PingNodeStatus,
+    Protection,
+    ProtectionLevel,
+    Quorum,
+    ResourceStatus,
+    RiskAcceptance,
+    StateOverride,
+    VersionRef,
+)
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.alarms import collect_alarms, expand_peer_alarms
 from hbcore.daemon.api.reasons import (
@@ -55,10 +77,10 @@ CONNECTIVITY_LABELS = {
     Connectivity.FAILED: "failed",
     Connectivity.SUSPENDED: "suspended",
 }
-PROTECTION_LEVELS: tuple[schema.ProtectionLevel, ...] = ("none", "two-node", "address", "full")
+PROTECTION_LEVELS: tuple[ProtectionLevel, ...] = ("none", "two-node", "address", "full")
 
 
-def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
+def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterStatus:
     """Return an immutable snapshot of the cluster as this node sees it."""
     state = engine.state
     protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
@@ -69,13 +91,13 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
     alarms = collect_alarms(state, inputs, now_ns)
     peer_alarms = expand_peer_alarms(state, alarms, inputs, now_ns)
     unrelated = {name: find_unrelated_links(state, peer, inputs.own_links) for name, peer in state.peers.items()}
-    return schema.ClusterStatus(
+    return ClusterStatus(
         api=API_VERSION,
         cluster=state.config.cluster,
         node=state.node_name,
         coordinator=None,
         generation=engine.generation,
-        quorum=schema.Quorum(
+        quorum=Quorum(
             quorate=quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)),
             forced=state.quorum_forced,
             votes=votes,
@@ -120,9 +142,7 @@ def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -
 # -- Nodes and links ---------------------------------------------------------------------------------------------------
 
 
-def _build_node(
-    state: EngineState, name: str, alarms: list[Alarm], inputs: StatusInputs, now_ns: int
-) -> schema.NodeStatus:
+def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: StatusInputs, now_ns: int) -> NodeStatus:
     peer = state.peers.get(name)
     contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
     node_state = _get_node_state(state, name, contact)
@@ -150,7 +170,7 @@ def _build_node(
         unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in get_peer_flags(peer, now_ns) else []
     version = state.config.version if peer is None else peer.report.config_version
     proposal = state.config_sync.proposal if peer is None else peer.report.proposal
-    return schema.NodeStatus(
+    return NodeStatus(
         name=name,
         state=node_state,
         alarms=alarms,
@@ -164,13 +184,13 @@ def _build_node(
         unreachable=inputs.unreachable.get(name),
         addresses=inputs.addresses.get(name, []),
         config_digest=f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
-        config_version=schema.VersionRef(number=version.number, digest=version.digest) if version.number else None,
+        config_version=VersionRef(number=version.number, digest=version.digest) if version.number else None,
         edited_files=proposal.digest,
         witness=name in state.config.witnesses,
     )
 
 
-def _get_node_state(state: EngineState, name: str, contact: PeerState) -> schema.NodeState:
+def _get_node_state(state: EngineState, name: str, contact: PeerState) -> NodeState:
     mode = state.peers[name].report.mode if name in state.peers else state.mode()
     if contact in (PeerState.LOST, PeerState.LEFT):
         return "offline"
@@ -229,7 +249,7 @@ def _list_overdue_monitors(group: Group, now_ns: int) -> list[str]:
     return [entry.resource.name for entry in group.lifecycle.running if entry.is_monitor_overdue(now_ns)]
 
 
-def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInputs, now_ns: int) -> schema.LinkStatus:
+def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInputs, now_ns: int) -> LinkStatus:
     link = peer.links[name]
     code, args = inputs.link_errors.get(name, ("", {}))
     link_state = link.state(now_ns, state.config.timing, state.lease)
@@ -239,7 +259,7 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
         code, args = "link-node-stopped", {}
     if not code and link_state != "up":
         code, args = f"link-is-{link_state}", {}
-    return schema.LinkStatus(
+    return LinkStatus(
         name=name,
         peer=peer.name,
         state=link_state,
@@ -251,10 +271,10 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
     )
 
 
-def _build_ping(state: EngineState, name: str, now_ns: int) -> schema.PingNodeStatus:
+def _build_ping(state: EngineState, name: str, now_ns: int) -> PingNodeStatus:
     check = state.connectivity[name]
     ok = is_ping_up(state, name, now_ns)
-    return schema.PingNodeStatus(
+    return PingNodeStatus(
         name=name,
         state="up" if ok else "down",
         rtt_ms=check.rtt_ns / MS if ok else None,
@@ -273,7 +293,7 @@ def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, no
 
 def _build_group(
     state: EngineState, group: Group, protection: Protection, inputs: StatusInputs, now_ns: int
-) -> schema.GroupStatus:
+) -> GroupStatus:
     definition = group.definition
     holder = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
     if group.frozen:
@@ -297,7 +317,7 @@ def _build_group(
         for item in definition.disabled
         if item.name not in active_names
     )
-    status = schema.GroupStatus(
+    status = GroupStatus(
         name=group.name,
         title=definition.title,
         state=run_state,
@@ -326,7 +346,7 @@ def _build_group(
     return status
 
 
-def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, schema.CheckState]:
+def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, CheckState]:
     """Return the combined result of the group's checks by node. What a lost node last reported is no longer known."""
     live = health.list_live_nodes(state, group, now_ns)
     return {
@@ -376,7 +396,7 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
 
 def _build_resource(
     state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
-) -> schema.ResourceStatus:
+) -> ResourceStatus:
     """Return the status of a resource. For one on another node, its group's state and `since` are reported."""
     is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
     resource_state: str = member.state.value
@@ -392,7 +412,7 @@ def _build_resource(
         resource_state = "starting"
     elif member.finding is MonitorFinding.FAILED:
         resource_state = "failed"
-    return schema.ResourceStatus(
+    return ResourceStatus(
         name=member.resource.name,
         agent=_format_agent(member.resource),
         state=resource_state,
@@ -404,8 +424,8 @@ def _build_resource(
     )
 
 
-def _build_disabled_resource(resource: Resource, run_state: str) -> schema.ResourceStatus:
-    return schema.ResourceStatus(
+def _build_disabled_resource(resource: Resource, run_state: str) -> ResourceStatus:
+    return ResourceStatus(
         name=resource.name,
         agent=_format_agent(resource),
         state=run_state,
@@ -420,12 +440,12 @@ def _format_agent(resource: Resource) -> str:
     return "address" if resource.address else f"{resource.agent}:{resource.kind}"
 
 
-def _build_pin(state: EngineState, group: Group, now_ns: int) -> schema.LocationOverride | None:
+def _build_pin(state: EngineState, group: Group, now_ns: int) -> LocationOverride | None:
     node = state.pinned_node(group.name)
     override = state.overrides.get("pin", group.name)
     if not node or override is None:
         return None
-    return schema.LocationOverride(
+    return LocationOverride(
         group=group.name,
         node=node,
         kind="pin",
@@ -436,7 +456,7 @@ def _build_pin(state: EngineState, group: Group, now_ns: int) -> schema.Location
     )
 
 
-def _build_overrides(state: EngineState) -> Iterator[schema.StateOverride]:
+def _build_overrides(state: EngineState) -> Iterator[StateOverride]:
     """Yield the standby, stop and maintenance overrides whose node or group is still in the configuration."""
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
     subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
@@ -444,7 +464,7 @@ def _build_overrides(state: EngineState) -> Iterator[schema.StateOverride]:
     for override in state.overrides.all():
         kind = override.value and kinds.get(override.kind, override.value)
         if override.subject in subjects.get(kind, ()):
-            yield schema.StateOverride(
+            yield StateOverride(
                 kind=kind,
                 subject=override.subject,
                 by=override.by,
@@ -460,11 +480,11 @@ def _format_iso_time(unix_s: int) -> str:
 # -- Acknowledgments, fence devices and settings -----------------------------------------------------------------------
 
 
-def _build_ack(event: ClusterEvent) -> schema.Acknowledgment:
+def _build_ack(event: ClusterEvent) -> Acknowledgment:
     code, _, about = event.subject.partition(" ")
     actor = event.actor
     by = (actor.name or str(actor.uid)) if actor is not None else "-"
-    return schema.Acknowledgment(
+    return Acknowledgment(
         code=code,
         subject=about,
         by=by,
@@ -477,20 +497,20 @@ def _format_duration(value_ns: int) -> str:
     return f"{value_ns / SECOND:g} s" if value_ns >= SECOND else f"{value_ns / MS:g} ms"
 
 
-def _build_acceptance(risk: AcceptedRisk) -> schema.RiskAcceptance:
-    return schema.RiskAcceptance(
+def _build_acceptance(risk: AcceptedRisk) -> RiskAcceptance:
+    return RiskAcceptance(
         risk=risk.risk, reason=risk.reason, nodes=list(risk.nodes), groups=list(risk.groups), by=risk.by, date=risk.date
     )
 
 
-def _build_fence_devices(inputs: StatusInputs) -> list[schema.FenceDeviceStatus]:
+def _build_fence_devices(inputs: StatusInputs) -> list[FenceDeviceStatus]:
     return [
-        schema.FenceDeviceStatus(node=device.node, agent=device.agent, checked_at=result.at or None, error=result.error)
+        FenceDeviceStatus(node=device.node, agent=device.agent, checked_at=result.at or None, error=result.error)
         for device, result in inputs.fence_results.items()
     ]
 
 
-def _build_settings(state: EngineState) -> list[schema.EffectiveSetting]:
+def _build_settings(state: EngineState) -> list[EffectiveSetting]:
     defaults = {d.option: d for d in state.config.applied_defaults}
     timing = state.config.timing
     effective = {
@@ -503,7 +523,7 @@ def _build_settings(state: EngineState) -> list[schema.EffectiveSetting]:
     }
     settings = []
     for option, value in effective.items():
-        setting = schema.EffectiveSetting(option=option, value=value, source="file")
+        setting = EffectiveSetting(option=option, value=value, source="file")
         if default := defaults.get(option):
             setting = replace(
                 setting, source="default", heartbeat_default=default.heartbeat_default, profile=default.profile

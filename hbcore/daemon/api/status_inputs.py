@@ -7,8 +7,10 @@ from collections.abc import Iterable, Mapping
 
 from msgspec import Struct, field
 
-from hbcore.api import schema
-from hbcore.api.schema import ClusterEvent, LvsDirector, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.status import CheckStatus
 from hbcore.config.mounts import Mount
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.daemon.drivers.fencing import FenceResult
@@ -47,7 +49,7 @@ class StatusInputs(Struct):
     disk_probed: bool = True  # False until the first write to the state disk has finished
     fencing_probed: bool = True  # False while a fence device has no current monitor result
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # by file; None if not current
-    checks: list[schema.CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
+    checks: list[CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
     new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
     replicas: Mapping[str, ReplicaDetails] = field(default_factory=dict)  # by DRBD resource, once it is read

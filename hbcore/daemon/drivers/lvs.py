@@ -21,7 +21,7 @@ from hbcore.agents.lookup import NO_DIRECTOR_FILE, ResolvedAgent, find_agent
 from hbcore.agents.respawn import STOP_TIMEOUT_S, RespawnSupervisor
 from hbcore.agents.runner import OperationResult
 from hbcore.api.errors import make_message
-from hbcore.api.schema import LvsDirector
+from hbcore.api.schema.lvs import LvsDirector
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.lvs import control_socket
 from hbcore.messages.coded_text import join_reasons, with_ref

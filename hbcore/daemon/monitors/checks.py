@@ -23,7 +23,7 @@ from msgspec import Struct
 from hbcore import python_argv
 from hbcore.agents import orphans
 from hbcore.agents.output import summarize_output
-from hbcore.api.schema import CheckState, CheckStatus
+from hbcore.api.schema.status import CheckState, CheckStatus
 from hbcore.checker.protocol import MAX_LINE_BYTES, MAX_OUTPUT_CHARS, CheckerSetup, CheckReport, CheckRequest
 from hbcore.engine.state import EngineState
 from hbcore.host.process.run import KILL_TIMEOUT_S, kill_process

@@ -15,7 +15,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
-from hbcore.api.schema import SecretsParams, SecretsResult
+from hbcore.api.schema.replication import SecretsParams, SecretsResult
 from hbcore.host.storage.secret_files import encode_secret, read_secret, write_secret
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.model.config import ClusterConfig, is_shared_secret

@@ -61,8 +61,8 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         reason: The reason that the user gave.
         files: The contents by file name; None for a missing file.
         nodes: The accompanying change to the node list in each node's own ha.cf, in the form of
-            `hbcore.api.schema.NodeChange`.
-        ha_cf: The other changes to each node's ha.cf, in the form of `hbcore.api.schema.HaCfChange`.
+            `hbcore.api.schema.replication.NodeChange`.
+        ha_cf: The other changes to each node's ha.cf, in the form of `hbcore.api.schema.replication.HaCfChange`.
         parent_number: The number of the version that undoing this one restores; 0 for the first.
         replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
             version whose edits this node has made. Otherwise 0.

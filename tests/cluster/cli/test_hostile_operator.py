@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from hbcore.api.client.public import ControlError, connect
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.api.server.log_quota import MAX_COMMANDS_PER_MINUTE
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import wait_event

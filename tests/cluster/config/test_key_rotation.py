@@ -17,7 +17,7 @@ from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
-from hbcore.api.schema import ApplyResult
+from hbcore.api.schema.changes import ApplyResult
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.membership import HA_CF, NODES, wait_members, write_config
 from tests.support.cluster.node_ssh import set_up_ssh

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.history.recording_format import GZIP_WBITS
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from hbcore.api.analysis.risks import list_risks
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.demo.software import AGENTS, BOOT_SERVICE, SERVICES
 from hbtui.demo_tour import SHIPPED_GROUP_COUNT
 from tests.support.cluster.harness import Cluster

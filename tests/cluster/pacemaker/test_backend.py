@@ -209,7 +209,7 @@ def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
 EXECUTE_STALE_PLAN = """
 import asyncio, sys
 from hbcore.api.client.public import StatusUpdate, connect
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 async def main():
     async with connect() as client, asyncio.timeout(60):
         plan = await client.plan_action(Action(verb="standby", node="node2"))
@@ -234,7 +234,7 @@ def test_external_change_is_detected_and_invalidates_an_older_plan(c: Cluster) -
 CONCURRENT_WRITERS = """
 import asyncio, itertools, time
 from hbcore.api.client.public import connect
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 written, over, done, refused, plan_s = 0, False, 0, 0, 0.3
 pauses = itertools.cycle((0.2, 1, 4))  # in planning times, so that commands collide and succeed on any machine
 async def tool(*argv):

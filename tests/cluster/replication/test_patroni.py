@@ -20,7 +20,7 @@ import pytest
 import yaml
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.majority import HA_CF, NODES
 from tests.support.cluster.queries import HBCORED, until

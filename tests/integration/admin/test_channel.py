@@ -15,7 +15,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.config_files import ReadHostFiles
 from hbcore.api.requests.load_balancer import DrainServer
 from hbcore.api.requests.provision import ReadKeepalivedFiles
-from hbcore.api.schema import ApplyResult
+from hbcore.api.schema.changes import ApplyResult
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.api.sshd import HBCTL, USER, SshNode, place

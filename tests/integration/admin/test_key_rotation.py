@@ -17,7 +17,7 @@ from hbcore.admin.key_rotation import plan_rotation
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import DescribeNode, NodeDescription
-from hbcore.api.schema import ApplyResult
+from hbcore.api.schema.changes import ApplyResult
 from hbcore.config.load import load_tunnel_credential
 from hbcore.config.parsers import authkeys
 from hbcore.host.storage.secret_files import write_secret

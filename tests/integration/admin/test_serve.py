@@ -13,7 +13,8 @@ import pytest
 from hbcore.admin.serve import serve_client
 from hbcore.api.methods import MAX_REQUEST_BYTES, REQUEST_METHODS
 from hbcore.api.requests.registry import load_request_types
-from hbcore.api.schema import ApiStruct, ApplyParams, Role
+from hbcore.api.schema.base import ApiStruct, Role
+from hbcore.api.schema.changes import ApplyParams
 from hbcore.api.server.server import ApiServer
 from tests.support.api.memory_backend import FakeBackend
 

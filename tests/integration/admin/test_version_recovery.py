@@ -19,7 +19,8 @@ from hbcore.admin.new_config import create_files
 from hbcore.agents.lookup import ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import ApplyFiles
-from hbcore.api.schema import HaCfChange, ValidateConfigResult, VersionRef
+from hbcore.api.schema.replication import HaCfChange, ValidateConfigResult
+from hbcore.api.schema.status import VersionRef
 from hbcore.cli import hbcored
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest

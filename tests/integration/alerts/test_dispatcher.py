@@ -17,7 +17,9 @@ from hbcore.alerts.compose import AlertMessage, DeliveryRequest, compose_alert
 from hbcore.alerts.dispatcher import AlertDispatcher, AlertState
 from hbcore.alerts.notifications import CRITICAL, DOWN, NODE_STAGGER_S, RESOLVE_DELAY_S, WARNING, Notification
 from hbcore.api.analysis.node_losses import TAKEN_OVER
-from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import Acknowledgment, Alarm, ClusterStatus
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import AlertTarget, Severity, SourceLocation

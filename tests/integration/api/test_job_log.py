@@ -11,7 +11,8 @@ import pytest
 
 from hbcore.api.errors import ControlError
 from hbcore.api.job_log import MAX_FINISHED_JOBS, MAX_PROGRESS_BYTES, MAX_RUNNING_JOBS, JobLogs, JobLogWriter
-from hbcore.api.schema import ApplyResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult
 
 STEP = Message(code="step", text="x" * 1000)
 # The first job gets the only block of the file system, and the second one none.
@@ -19,7 +20,8 @@ ON_FULL_FILE_SYSTEM = """
 import os, sys
 from pathlib import Path
 from hbcore.api.job_log import JobLogs
-from hbcore.api.schema import ApplyResult, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.changes import ApplyResult
 from hbcore.lab.machines import syscalls
 
 syscalls.mount("run", sys.argv[1], "tmpfs", data="nr_blocks=1")

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.api import schema
 from hbcore.api.errors import ControlError
+from hbcore.api.schema.actions import ExclusionAnswer, ExclusionParams
 from hbcore.api.server.server import ApiServer
 from hbcore.cli import hbctl
 from hbcore.cli.operate import fence_peer
@@ -22,11 +22,11 @@ from tests.support.wait import async_until
 class ScriptedBackend(FakeBackend):
     """A backend that gives the answers in order, and repeats the last one."""
 
-    def __init__(self, *answers: schema.ExclusionAnswer | Exception) -> None:
+    def __init__(self, *answers: ExclusionAnswer | Exception) -> None:
         super().__init__()
-        self.answers, self.requests = list(answers), set[schema.ExclusionParams]()
+        self.answers, self.requests = list(answers), set[ExclusionParams]()
 
-    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
         self.requests.add(params)
         if isinstance(answer := self.answers.pop(0) if len(self.answers) > 1 else self.answers[0], Exception):
             raise answer
@@ -60,14 +60,14 @@ async def serve(backend: ScriptedBackend, handler: asyncio.Task[int] | None = No
 @pytest.mark.parametrize(
     ("answer", "status"),
     [
-        (schema.ExclusionAnswer(result="peer-outdated"), 4),
-        (schema.ExclusionAnswer(result="peer-off"), 5),
-        (schema.ExclusionAnswer(result="refused"), 1),
+        (ExclusionAnswer(result="peer-outdated"), 4),
+        (ExclusionAnswer(result="peer-off"), 5),
+        (ExclusionAnswer(result="refused"), 1),
         (ControlError("role-too-low", method="fence-peer", role="viewer", required_role="admin"), 1),
     ],
 )
-async def test_only_an_answer_gives_4_or_5(answer: schema.ExclusionAnswer | Exception, status: int) -> None:
-    backend = ScriptedBackend(schema.ExclusionAnswer(result="pending"), answer)
+async def test_only_an_answer_gives_4_or_5(answer: ExclusionAnswer | Exception, status: int) -> None:
+    backend = ScriptedBackend(ExclusionAnswer(result="pending"), answer)
     assert await serve(backend) == status
     assert [request.resource for request in backend.requests] == ["r0"], "one token for the whole call"
 
@@ -81,4 +81,4 @@ async def test_disconnected_primary_waits_for_the_daemon(drbd: StandInDrbd) -> N
     drbd.on(read="echo >>readings")
     handler, readings = start_handler(), drbd.directory / "readings"
     await async_until(lambda: handler.done() or (readings.exists() and len(readings.read_text()) > 2))
-    assert await serve(ScriptedBackend(schema.ExclusionAnswer(result="peer-off")), handler) == 5
+    assert await serve(ScriptedBackend(ExclusionAnswer(result="peer-off")), handler) == 5

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.engine.groups.log_buffer import GroupLog
 from hbcore.history.event_log import EventLog

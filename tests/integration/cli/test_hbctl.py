@@ -19,7 +19,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.schema import Action, ClusterEvent, Message
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.server.server import ApiServer
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.memory_backend import FakeBackend, sample_status

@@ -14,7 +14,8 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.status_delta import REPLACED_FIELDS, apply_delta, compute_delta, replay_records, stabilize
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment, StatusDelta
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment, StatusDelta
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.history import quota, store

@@ -13,7 +13,7 @@ from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.requests.config import SetSetting
 from hbcore.api.requests.resource import DisableResource
-from hbcore.api.schema import Action, PlannedEffect, SettleResult
+from hbcore.api.schema.actions import Action, PlannedEffect, SettleResult
 from hbcore.pacemaker import postconditions
 from hbcore.pacemaker.backend import PacemakerBackend
 from tests.support.pacemaker.file_cluster import (

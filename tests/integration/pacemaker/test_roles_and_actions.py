@@ -10,7 +10,8 @@ import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.requests.resource import DisableResource, EnableResource
-from hbcore.api.schema import Action, ActionPlan, ActorInfo
+from hbcore.api.schema.actions import Action, ActionPlan
+from hbcore.api.schema.base import ActorInfo
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.pacemaker.snapshot import CRM_MON_ARGV
 from tests.support.pacemaker.file_cluster import parse_xml, run_tool, status_from_file
 

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from hbcore.api.schema import ClusterStatus, GroupStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import groups
 from tests.support.pacemaker.file_cluster import parse_xml, status_from_file

@@ -15,42 +15,70 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api import schema
 from hbcore.api.action_commands import format_action
+from hbcore.api.schema.actions import (
+    Action,
+    ActionPlan,
+    ActionResponse,
+    ExclusionAnswer,
+    ExclusionParams,
+    PlannedEffect,
+    SettleResult,
+)
+from hbcore.api.schema.agents import (
+    AgentDetails,
+    AgentParameter,
+    AgentsParams,
+    JournalExcerpt,
+    JournalParams,
+    OperationOutput,
+    OutputParams,
+)
+from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
+from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
+from hbcore.api.schema.inventory import GroupConfigInfo
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.protocol import API_VERSION
+from hbcore.api.schema.replication import ConfigVersionInfo
+from hbcore.api.schema.status import (
+    ClusterStatus,
+    GroupStatus,
+    LinkStatus,
+    NodeStatus,
+    Protection,
+    Quorum,
+    ResourceStatus,
+)
 from hbcore.daemon.api.backend import ABILITIES
 
 LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
+def sample_status(owner: str = "node1.xiaofei.com") -> ClusterStatus:
     nodes = ["node1.xiaofei.com", "node2.xiaofei.com"]
-    gap = schema.Message(code="H2", text="every direct path cut while both reach the control")
-    protection = schema.Protection(level="two-node", gaps=[gap])
-    vip = schema.ResourceStatus(
+    gap = Message(code="H2", text="every direct path cut while both reach the control")
+    protection = Protection(level="two-node", gaps=[gap])
+    vip = ResourceStatus(
         name="192.168.100.100", agent="address", state="started", node=owner, failcount=0, detail="eth0:0"
     )
-    web = schema.ResourceStatus(name="httpd", agent="script", state="started", node=owner, failcount=0)
+    web = ResourceStatus(name="httpd", agent="script", state="started", node=owner, failcount=0)
     resources = [vip, web]
-    reasons = [schema.Message(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
-    return schema.ClusterStatus(
-        api=schema.API_VERSION,
+    reasons = [Message(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
+    return ClusterStatus(
+        api=API_VERSION,
         cluster="web",
         node=nodes[0],
         coordinator=None,
         generation=7,
-        quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="two-node"),
+        quorum=Quorum(quorate=True, votes=2, expected=2, mode="two-node"),
         protection=protection,
         nodes=[
-            schema.NodeStatus(name=nodes[0], state="online"),
-            schema.NodeStatus(name=nodes[1], state="online", contact="two-way"),
+            NodeStatus(name=nodes[0], state="online"),
+            NodeStatus(name=nodes[1], state="online", contact="two-way"),
         ],
-        links=[
-            schema.LinkStatus(
-                name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0
-            )
-        ],
+        links=[LinkStatus(name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0)],
         groups=[
-            schema.GroupStatus(
+            GroupStatus(
                 name="vip",
                 state="started",
                 node=owner,
@@ -77,25 +105,25 @@ class FakeBackend:
 
     def __init__(self) -> None:
         self.current_status = sample_status()
-        self.actions: list[schema.Action] = []
-        self.actors: list[schema.ActorInfo] = []
+        self.actions: list[Action] = []
+        self.actors: list[ActorInfo] = []
         self.log = [
-            schema.ClusterEvent(id=n, at=1000.0 + n, node=self.current_status.node, code="x", text=f"event {n}")
+            ClusterEvent(id=n, at=1000.0 + n, node=self.current_status.node, code="x", text=f"event {n}")
             for n in range(1, 6)
         ]
         self.hang = False
-        self.unchanged: schema.Message | None = None
+        self.unchanged: Message | None = None
         self.capabilities = ABILITIES
 
-    def get_status(self) -> schema.ClusterStatus:
+    def get_status(self) -> ClusterStatus:
         return msgspec.structs.replace(self.current_status, at=time.time())
 
-    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[schema.ClusterEvent]:
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return [e for e in self.log if since is None or e.at >= since][-limit:]
 
-    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         lines = ["Starting httpd", "", "port 80 is taken"]
-        output = schema.OperationOutput(
+        output = OperationOutput(
             group=params.group,
             resource=params.resource,
             operation="start",
@@ -108,49 +136,41 @@ class FakeBackend:
         )
         return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
-    async def get_full_status(self) -> schema.ClusterStatus:
+    async def get_full_status(self) -> ClusterStatus:
         return self.get_status()
 
-    async def get_journal(self, params: schema.JournalParams) -> schema.JournalExcerpt:
-        return schema.JournalExcerpt(node=params.node)
+    async def get_journal(self, params: JournalParams) -> JournalExcerpt:
+        return JournalExcerpt(node=params.node)
 
-    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
-        server = schema.LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")
-        return [
-            schema.LvsDirector(node="node1", services=[schema.LvsService(endpoint="10.0.0.100:80", servers=[server])])
-        ]
+    async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
+        server = LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")
+        return [LvsDirector(node="node1", services=[LvsService(endpoint="10.0.0.100:80", servers=[server])])]
 
-    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
-        return schema.HistorySegment(
+    async def get_history(self, params: HistoryParams) -> HistorySegment:
+        return HistorySegment(
             node=params.node or self.current_status.node,
-            records=[schema.HistoryRecord(at=1000.0, snapshot=self.current_status)],
+            records=[HistoryRecord(at=1000.0, snapshot=self.current_status)],
         )
 
-    async def handle_config_request(
-        self, method: str, params: schema.ApiStruct
-    ) -> list[schema.ConfigVersionInfo] | schema.GroupConfigInfo:
+    async def handle_config_request(self, method: str, params: ApiStruct) -> list[ConfigVersionInfo] | GroupConfigInfo:
         """Answer the configuration requests that the viewer role may make."""
         if method == "group-config":
-            return schema.GroupConfigInfo(preferred_node="node1", resources=["httpd"])
-        return [schema.ConfigVersionInfo(id="1", digest="1")]
+            return GroupConfigInfo(preferred_node="node1", resources=["httpd"])
+        return [ConfigVersionInfo(id="1", digest="1")]
 
-    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
+    async def list_agents(self, params: AgentsParams) -> list[str]:
         by_kind = {"script": ["Filesystem"], "ocf": ["ocf:heartbeat:Filesystem"]}
         return [name for kind, names in by_kind.items() for name in names if params.kind in (None, kind)]
 
-    async def describe_agent(self, name: str) -> schema.AgentDetails:
-        problem = (
-            None
-            if "Filesystem" in name
-            else schema.Message(code="agent-not-installed", text=f"{name} is not installed")
-        )
-        device = schema.AgentParameter(
+    async def describe_agent(self, name: str) -> AgentDetails:
+        problem = None if "Filesystem" in name else Message(code="agent-not-installed", text=f"{name} is not installed")
+        device = AgentParameter(
             name="device", required=True, type="string", default=None, summary="device", description=""
         )
-        slow = schema.AgentParameter(
+        slow = AgentParameter(
             name="slow", required=False, type="boolean", default="false", summary="", description="wait long"
         )
-        return schema.AgentDetails(
+        return AgentDetails(
             name=name,
             kind="ocf",
             path="" if problem else "/usr/lib/ocf/x",
@@ -160,42 +180,42 @@ class FakeBackend:
             problem=problem,
         )
 
-    async def plan_action(self, action: schema.Action) -> schema.ActionPlan:
-        refusal = schema.Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
+    async def plan_action(self, action: Action) -> ActionPlan:
+        refusal = Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
         if action.generation not in (None, self.current_status.generation):
-            refusal = schema.Message(code="state-changed", text="The state changed since the plan was made.")
+            refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
-            refusal = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
+            refusal = Message(code="fence-no-device", text="no fence device: --confirm-off")
         owner = self.current_status.groups[0].node
-        move = schema.PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
-        return schema.ActionPlan(
+        move = PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
+        return ActionPlan(
             action=action.verb,
             command=format_action(action, {}),
             generation=self.current_status.generation,
             effects=[] if action.verb == "group-start" else [move],
-            warnings=[schema.Message(code="w", text="node2 is then alone")],
+            warnings=[Message(code="w", text="node2 is then alone")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
             unchanged=self.unchanged,
             undo_id="aXYZ" if action.verb == "standby" else "",
         )
 
-    async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)
         if plan.refusal is not None:
-            return schema.ActionResponse(accepted=False, plan=plan)
+            return ActionResponse(accepted=False, plan=plan)
         self.actions.append(action)
         self.actors.append(actor)
-        return schema.ActionResponse(accepted=True, plan=plan, command_id=len(self.actions))
+        return ActionResponse(accepted=True, plan=plan, command_id=len(self.actions))
 
-    async def request_exclusion(self, params: schema.ExclusionParams) -> schema.ExclusionAnswer:
-        return schema.ExclusionAnswer(result="refused")
+    async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
+        return ExclusionAnswer(result="refused")
 
-    async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         if self.hang:
             await asyncio.sleep(timeout_s)
-        messages = [schema.Message(code="waiting", text="httpd is still stopping")] if self.hang else []
-        return schema.SettleResult(done=not self.hang, ok=not self.hang, messages=messages, elapsed_ms=12.0)
+        messages = [Message(code="waiting", text="httpd is still stopping")] if self.hang else []
+        return SettleResult(done=not self.hang, ok=not self.hang, messages=messages, elapsed_ms=12.0)
 
 
 class RawClient:

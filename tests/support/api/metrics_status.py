@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import (
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.status import (
     Alarm,
     CheckStatus,
     ClusterStatus,
     FenceDeviceStatus,
     LinkStatus,
     LocationOverride,
-    LvsDirector,
-    LvsServer,
-    LvsService,
     NodeStatus,
     PingNodeStatus,
     ReplicaStatus,

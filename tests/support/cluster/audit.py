@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.admin.replay import list_recordings, replay_recording
-from hbcore.api.schema import HistoryRecord
+from hbcore.api.schema.events import HistoryRecord
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state

@@ -19,7 +19,8 @@ from msgspec import Struct
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HBCORED, alarms, until, write_file

@@ -26,7 +26,7 @@ from typing import Any, NamedTuple, Self
 import msgspec
 from msgspec import Struct
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab import fence_agent
 from tests.support.cluster import uml_agent
 from tests.support.cluster.database import AUTHKEYS, TUNNEL_KEY

@@ -10,7 +10,8 @@ from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, Incident, list_incidents
 from hbcore.api.analysis.node_losses import TAKEN_OVER
-from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages.text_width import display_width
 
 

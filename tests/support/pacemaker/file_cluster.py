@@ -24,16 +24,10 @@ from hbcore.admin import dispatch
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.schema import (
-    Action,
-    ActionPlan,
-    ActorInfo,
-    ApplyResult,
-    ClusterStatus,
-    DraftResult,
-    GroupStatus,
-    SettleResult,
-)
+from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
+from hbcore.api.schema.base import ActorInfo
+from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.cli import tree
 from hbcore.cli.command import Invocation
 from hbcore.pacemaker import backend, history, tools

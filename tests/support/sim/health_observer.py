@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS

@@ -17,42 +17,40 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.schema import (
-    API_VERSION,
+from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
     ActionResponse,
-    ActorInfo,
-    AgentDetails,
-    AgentsParams,
-    Alarm,
-    ApiStruct,
-    BackendCapabilities,
-    ClusterEvent,
-    ClusterStatus,
-    EffectiveSetting,
     ExclusionAnswer,
     ExclusionParams,
-    GroupStatus,
-    HistoryParams,
-    HistoryRecord,
-    HistorySegment,
+    PlannedEffect,
+    SettleResult,
+)
+from hbcore.api.schema.agents import (
+    AgentDetails,
+    AgentsParams,
     JournalEntry,
     JournalExcerpt,
     JournalParams,
-    LinkStatus,
-    LocationOverride,
-    LvsDirector,
-    Message,
-    NodeStatus,
     OperationOutput,
     OutputParams,
+)
+from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
+from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
+from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.protocol import API_VERSION, BackendCapabilities
+from hbcore.api.schema.status import (
+    Alarm,
+    ClusterStatus,
+    EffectiveSetting,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    NodeStatus,
     PingNodeStatus,
-    PlannedEffect,
     Protection,
     Quorum,
     ResourceStatus,
-    SettleResult,
 )
 from hbcore.api.server.server import ApiServer
 from hbcore.daemon.api.backend import ABILITIES

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.tui.memory_cluster import FakeCluster, degraded_status, healthy_status, large_status, serving
 from tests.support.tui.shop import shop_status
 from tests.support.tui.untrusted_status import hostile_status

@@ -15,7 +15,8 @@ from textual import events
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
-from hbcore.api.schema import ClusterStatus, Role
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.status import ClusterStatus
 from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
 from hbtui.widgets.live_table import LiveTable

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import Alarm, ClusterStatus, FenceDeviceStatus, LinkStatus, Message, NodeStatus, Quorum
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import Alarm, ClusterStatus, FenceDeviceStatus, LinkStatus, NodeStatus, Quorum
 from tests.support.tui.memory_cluster import healthy_status, make_group
 
 SERVICES = {"web": "apache2", "db": "postgresql", "cache": "redis", "proxy": "haproxy", "mail": "postfix"}

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.tui.memory_cluster import degraded_status
 
 # Protocol identifiers, whose meaning a prefix would change.

@@ -14,7 +14,9 @@ from hypothesis import strategies as st
 
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, sanitize_text
-from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.api.memory_backend import sample_status
 
 HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202e\u2066\u2069\ufeff"

@@ -9,7 +9,7 @@ import pytest
 
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.cli.changes import review_plan
 from hbcore.cli.command import Invocation
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 
 from hbcore.api.errors import make_message
-from hbcore.api.schema import LvsDirector
+from hbcore.api.schema.lvs import LvsDirector
 from hbcore.cli.operate.lvs import format_director
 from hbcore.cli.render import Colorizer
 

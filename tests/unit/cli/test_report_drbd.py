@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from hbcore.admin.report.collect import ClusterHistory
 from hbcore.admin.report.timeline import build_timeline
-from hbcore.api.schema import Message, ReplicaStatus
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ReplicaStatus
 from hbcore.cli.diagnose.report import format_report
 from tests.support.api.memory_backend import sample_status
 

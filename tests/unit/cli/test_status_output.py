@@ -12,18 +12,16 @@ from msgspec.structs import replace
 
 from hbcore.admin.name_matching import resolve_name
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import (
-    ActionPlan,
-    ActorInfo,
+from hbcore.api.schema.actions import ActionPlan, PlannedEffect
+from hbcore.api.schema.base import ActorInfo, Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import (
     Alarm,
     CheckStatus,
-    ClusterEvent,
     EffectiveSetting,
     FenceDeviceStatus,
     LocationOverride,
-    Message,
     PingNodeStatus,
-    PlannedEffect,
 )
 from hbcore.cli import render
 from hbcore.cli.operate.status import diff_statuses, parse_time_option

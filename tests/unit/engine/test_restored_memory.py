@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.sim.cluster.machine import MachineSnapshot
 from hbcore.sim.majority_scenario import with_fence_devices, with_ping_node
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively

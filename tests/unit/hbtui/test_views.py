@@ -15,15 +15,10 @@ from rich.cells import cell_len
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS
 from hbcore.api.analysis.summary import count_links
 from hbcore.api.client.public import format_applying, list_incidents
-from hbcore.api.schema import (
-    CheckStatus,
-    ClusterEvent,
-    ClusterStatus,
-    ConfigProgress,
-    GroupStatus,
-    OperationOutput,
-    PlannedEffect,
-)
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.agents import OperationOutput
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import CheckStatus, ClusterStatus, ConfigProgress, GroupStatus
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_nodes
 from hbtui.data import filter

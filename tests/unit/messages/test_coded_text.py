@@ -12,11 +12,14 @@ from msgspec.structs import replace
 from hbcore.alerts import delivery
 from hbcore.alerts.compose import AlertMessage, compose_alert
 from hbcore.alerts.notifications import Notification
-from hbcore.api import schema
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.client.translate import translate
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import RpcError
+from hbcore.api.schema.status import Alarm, LinkStatus, NodeStatus
 from hbcore.history.event_log import EventLog
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
@@ -55,7 +58,7 @@ def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.
 
 
 def test_only_messages_are_translated() -> None:
-    link = schema.LinkStatus(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
+    link = LinkStatus(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
     assert receive(replace(sample_status(), links=[link])).links == [
         replace(link, reason="最近一次心跳已晚于 warntime")
     ]
@@ -69,7 +72,7 @@ def test_free_text_is_not_translated_even_if_it_matches_a_message() -> None:
 
 
 def test_joined_reasons_are_translated() -> None:
-    sent = schema.Message(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
+    sent = Message(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
     assert sent.text == f"{format_message('link-is-late')}; exit 1"
     assert receive(sent).text == "最近一次心跳已晚于 warntime；exit 1"
 
@@ -79,7 +82,7 @@ def test_unused_arguments_are_not_sent() -> None:
 
 
 def test_event_without_a_reference_loads_and_stays_english() -> None:
-    event = decode(b'{"id":1,"at":1,"node":"a","code":"link-is-down","text":"stored"}', schema.ClusterEvent)
+    event = decode(b'{"id":1,"at":1,"node":"a","code":"link-is-down","text":"stored"}', ClusterEvent)
     assert receive(event).text == "stored" and b"_ref" not in msgspec.json.encode(event)
 
 
@@ -93,14 +96,14 @@ def test_failure_is_translated_inside_a_later_reason() -> None:
 
 
 def test_error_from_a_server_is_translated_and_sanitized() -> None:
-    error = schema.RpcError(code=1, message=coded("mode-online", node="a\x1b[2J"), data="refused")
+    error = RpcError(code=1, message=coded("mode-online", node="a\x1b[2J"), data="refused")
     with i18n.use_language(ZH):
         assert str(ControlError.from_rpc(error)) == "a [2J 又可以运行资源组"
 
 
 def test_alert_is_translated_by_the_process_that_sends_it() -> None:
-    alarm = schema.Alarm(code="alarm-lost-node", text=coded("alarm-lost-node", node="b"), since=1.0, subject="b")
-    nodes = [schema.NodeStatus(name="a", state="online"), schema.NodeStatus(name="b", state="offline", contact="lost")]
+    alarm = Alarm(code="alarm-lost-node", text=coded("alarm-lost-node", node="b"), since=1.0, subject="b")
+    nodes = [NodeStatus(name="a", state="online"), NodeStatus(name="b", state="offline", contact="lost")]
     status = replace(sample_status(), node="a", nodes=nodes, groups=[], links=[], alarms=[alarm])
     (incident,) = list_incidents(status)
     stored = msgspec.json.encode(compose_alert(Notification(incident.key, 1.0, incident.cause, incident), status))
@@ -112,7 +115,7 @@ def test_alert_is_translated_by_the_process_that_sends_it() -> None:
 
 def test_argument_that_code_reads_is_kept_although_the_template_omits_it() -> None:
     assert "{error}" not in CATALOG["gap-H1"]
-    text = schema.Message(code="H1", text=coded("gap-H1", error="guard: off", seconds_left=3)).coded
+    text = Message(code="H1", text=coded("gap-H1", error="guard: off", seconds_left=3)).coded
     assert ref_of(text) == {"code": "gap-H1", "args": {"error": "guard: off"}}
 
 
@@ -129,25 +132,21 @@ def test_argument_that_code_reads_is_kept_although_the_template_omits_it() -> No
 )
 def test_unusable_reference_falls_back_to_the_english_text(ref: MessageRef) -> None:
     assert render(ref) is None
-    assert receive(schema.Message(code="x", text="English", text_ref=ref)).text == "English"
+    assert receive(Message(code="x", text="English", text_ref=ref)).text == "English"
 
 
 def test_oversized_reference_is_not_kept() -> None:
     line = msgspec.json.encode({"code": "x", "text": "t", "text_ref": nest(MAX_DEPTH)})
-    assert decode(line, schema.Message) == schema.Message(code="x", text="t")
+    assert decode(line, Message) == Message(code="x", text="t")
     with pytest.raises(MalformedMessageError):
-        decode(b'{"code":"x","text":"t","text_ref":' + b'{"code":"x","args":{"a":' * 100_000, schema.Message)
+        decode(b'{"code":"x","text":"t","text_ref":' + b'{"code":"x","args":{"a":' * 100_000, Message)
 
 
 def test_repeated_argument_cannot_inflate_a_text() -> None:
     ref = nest(0)
     for _ in range(MAX_DEPTH - 1):
         ref = {"code": "alarm-link", "args": {"node": "n", "link": "l", "left": ref}}
-    assert (
-        MAX_TEXT_BYTES - 4
-        < len(receive(schema.Message(code="x", text="t", text_ref=ref)).text.encode())
-        <= MAX_TEXT_BYTES
-    )
+    assert MAX_TEXT_BYTES - 4 < len(receive(Message(code="x", text="t", text_ref=ref)).text.encode()) <= MAX_TEXT_BYTES
 
 
 @pytest.mark.parametrize("value", ["{node.__class__}", "{0:>999999999}", "%s %(a)s", "{"])

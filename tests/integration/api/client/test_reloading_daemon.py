@@ -22,7 +22,7 @@ from hbcore.api.client import transport
 from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.client.transport import connect_socket
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import HelloParams
+from hbcore.api.schema.protocol import HelloParams
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.paths import LOCK_FILE
 from tests.support.api.hbctl import ServerThread

@@ -25,7 +25,8 @@ from hbcore.api.client.public import (
     connect,
 )
 from hbcore.api.client.session import BACKOFF_LOCAL_S
-from hbcore.api.schema import Action, ClusterEvent
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.server.server import ApiServer
 from tests.support.api.memory_backend import FakeBackend, sample_status
 from tests.support.lvs.servers import serving, silent_handler

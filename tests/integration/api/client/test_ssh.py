@@ -36,7 +36,7 @@ from hbcore.api.client.ssh_config import load_ssh_settings
 from hbcore.api.client.ssh_paramiko import AUTH_TIMEOUT_S
 from hbcore.api.client.target import ConnectionTarget, parse_host
 from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S
-from hbcore.api.schema import Action
+from hbcore.api.schema.actions import Action
 from tests.support.api.memory_backend import sample_status
 from tests.support.api.sshd import HBCTL, TIMEOUT_S, USER, SshNode, _keygen, place
 from tests.support.cluster.queries import until

@@ -29,7 +29,10 @@ from hbcore.agents.output import OutputStore
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, EmptyPayload, Role, SecretsResult
+from hbcore.api.schema.actions import Action, ActionPlan
+from hbcore.api.schema.base import EmptyPayload, Role
+from hbcore.api.schema.replication import SecretsResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer

@@ -27,7 +27,11 @@ import pytest
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS
 from hbcore.api.rate_limit import MAX_REPEATS, RATE_LIMIT_PERIOD_S
-from hbcore.api.schema import Action, ClusterEvent, ClusterStatus, Role, RpcResponse
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Role
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.protocol import RpcResponse
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import auth
 from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection

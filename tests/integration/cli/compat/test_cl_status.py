@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.api import schema
+from hbcore.api.schema.status import ClusterStatus, EffectiveSetting, GroupStatus, NodeStatus, PingNodeStatus
 from hbcore.cli.compat import cl_status
 from hbcore.cli.compat.cl_status import ClStatusQuery, classify_held_resources, evaluate_query
 from tests.support.api.hbctl import NODE1, NODE2, ServerThread
@@ -34,13 +34,13 @@ def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="cl-"))
     server = ServerThread(directory)
     values = [
-        schema.EffectiveSetting(option="keepalive", value="100 ms", source="default"),
-        schema.EffectiveSetting(option="deadtime", value="1.5 s", source="file"),
-        schema.EffectiveSetting(option="auto_failback", value="on", source="default"),
+        EffectiveSetting(option="keepalive", value="100 ms", source="default"),
+        EffectiveSetting(option="deadtime", value="1.5 s", source="file"),
+        EffectiveSetting(option="auto_failback", value="on", source="default"),
     ]
     pings = [
-        schema.PingNodeStatus(name=PING_NODE, state="up"),
-        schema.PingNodeStatus(name="192.168.100.253", state="down"),
+        PingNodeStatus(name=PING_NODE, state="up"),
+        PingNodeStatus(name="192.168.100.253", state="down"),
     ]
     server.cluster.current_status = msgspec.structs.replace(
         server.cluster.current_status, settings=values, pings=pings, version="1.2"
@@ -150,12 +150,12 @@ def test_invalid_server_response_exits_13(served: ServerThread) -> None:
     assert (process.returncode, stdout) == (13, "") and "does not come from hbcored" in stderr
 
 
-def status_with(**fields: Any) -> schema.ClusterStatus:
+def status_with(**fields: Any) -> ClusterStatus:
     return msgspec.structs.replace(sample_status(), **fields)
 
 
-def nodes_with_contact(contact: str, state: Any = "offline") -> list[schema.NodeStatus]:
-    return [schema.NodeStatus(name=NODE1, state="online"), schema.NodeStatus(name=NODE2, state=state, contact=contact)]
+def nodes_with_contact(contact: str, state: Any = "offline") -> list[NodeStatus]:
+    return [NodeStatus(name=NODE1, state="online"), NodeStatus(name=NODE2, state=state, contact=contact)]
 
 
 @pytest.mark.parametrize(
@@ -175,7 +175,7 @@ def test_one_way_link_is_reported_dead() -> None:
     ) and "receives none" in result.stderr
 
 
-def groups_owned_by(*owners: str | None, state: Any = "started") -> list[schema.GroupStatus]:
+def groups_owned_by(*owners: str | None, state: Any = "started") -> list[GroupStatus]:
     """Return one group per owner. The preferred node alternates between node1 and node2."""
     template = sample_status().groups[0]
     preferences = ([NODE1, NODE2], [NODE2, NODE1])

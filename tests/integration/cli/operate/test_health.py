@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.schema import Alarm, ClusterStatus, Quorum
+from hbcore.api.schema.status import Alarm, ClusterStatus, Quorum
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
 from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
 from tests.support.api.memory_backend import sample_status

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.http_server import MetricsServer
 from hbcore.admin.metrics.prometheus import Metric, Sample
-from hbcore.api.schema import FenceDeviceStatus
+from hbcore.api.schema.status import FenceDeviceStatus
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.metrics_status import full_status, sample_director

@@ -13,7 +13,7 @@ import pytest
 
 from hbcore.agents import orphans
 from hbcore.agents.script import build_environment
-from hbcore.api.schema import CheckStatus
+from hbcore.api.schema.status import CheckStatus
 from hbcore.daemon.monitors import checks
 from hbcore.daemon.monitors.checks import CheckSupervisor
 from hbcore.engine.engine import Engine

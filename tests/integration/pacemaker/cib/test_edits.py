@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.api.requests.config import ListSettings, ShowConfig
 from hbcore.api.requests.constraint import ListConstraints
-from hbcore.api.schema import DraftResult
+from hbcore.api.schema.changes import DraftResult
 from tests.support.pacemaker.file_cluster import NODES, FileCluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_mon", "crm_simulate", "crm_verify")]

@@ -13,12 +13,45 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.api import schema
 from hbcore.api.action_commands import format_action
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.registry import decode_request
-from hbcore.api.schema import ClusterStatus, GroupStatus, Message
+from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, PlannedEffect, SettleResult
+from hbcore.api.schema.agents import AgentDetails, AgentParameter, OperationOutput, OutputParams
+from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
+from hbcore.api.schema.changes import DraftParams, DraftResult, QueryParams
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord
+from hbcore.api.schema.inventory import (
+    DiskInfo,
+    GroupConfigInfo,
+    GroupConfigParams,
+    InventoryParams,
+    NodeInventory,
+    ResourceConfigInfo,
+    ServiceInfo,
+)
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.protocol import API_VERSION
+from hbcore.api.schema.status import (
+    Alarm,
+    CheckStatus,
+    ClusterStatus,
+    ConfiguredLink,
+    EffectiveSetting,
+    FenceDeviceStatus,
+    GroupStatus,
+    LinkStatus,
+    LocalSettings,
+    NodeStatus,
+    PingNodeStatus,
+    Protection,
+    Quorum,
+    ReplicaStatus,
+    ResourceStatus,
+    RiskAcceptance,
+    StateOverride,
+)
 from hbcore.messages.coded_text import coded
 from tests.support.tui.memory_cluster import FakeCluster
 
@@ -77,7 +110,7 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
     if fields["node"] != owner or owner in lost:
         since = FAULT_AT + 3
     resources = [
-        schema.ResourceStatus(
+        ResourceStatus(
             name=name,
             agent=agent,
             state="started" if fields["state"] == "maintenance" else fields["state"],
@@ -93,7 +126,7 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
         name=address,
         title=title,
         prefer=prefer,
-        protection=_build_protection() if is_exclusive else schema.Protection(level="address", gaps=[]),
+        protection=_build_protection() if is_exclusive else Protection(level="address", gaps=[]),
         resources=resources,
         exclusive=is_exclusive,
         since=since,
@@ -102,24 +135,24 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
     )
 
 
-def _build_protection() -> schema.Protection:
-    return schema.Protection(level="full", gaps=[Message(code="H5", text=coded("gap-H5"))])
+def _build_protection() -> Protection:
+    return Protection(level="full", gaps=[Message(code="H5", text=coded("gap-H5"))])
 
 
-def _iter_links(state: State, node: str) -> Iterator[schema.LinkStatus]:
+def _iter_links(state: State, node: str) -> Iterator[LinkStatus]:
     for peer in (name for name in NODES if name != node):
         for name, media, rtt_ms in (("eth0", "mcast", 0.4), ("eth1", "bcast", 0.2)):
-            link = schema.LinkStatus(name=name, peer=peer, state="up", rtt_ms=rtt_ms, reason=None, media=media)
+            link = LinkStatus(name=name, peer=peer, state="up", rtt_ms=rtt_ms, reason=None, media=media)
             if peer in _list_lost_peers(state, node) or (state, name) == ("degraded", "eth1"):
                 yield replace(link, state="down", rtt_ms=None, reason=str(coded("link-is-down")), age_ms=47_000.0)
             else:
                 yield replace(link, age_ms=40.0)
 
 
-def _iter_alarms(state: State, node: str) -> Iterator[schema.Alarm]:
-    def build(code: str, subject: str, severity: Any = "critical", **arguments: Any) -> schema.Alarm:
+def _iter_alarms(state: State, node: str) -> Iterator[Alarm]:
+    def build(code: str, subject: str, severity: Any = "critical", **arguments: Any) -> Alarm:
         text = coded(code, **arguments)
-        return schema.Alarm(code=code, text=text, since=FAULT_AT, subject=subject, severity=severity)
+        return Alarm(code=code, text=text, since=FAULT_AT, subject=subject, severity=severity)
 
     if node == (lost := LOST_NODE[state]):
         yield build("alarm-no-majority", node, node=node, votes=1, expected=3)
@@ -133,9 +166,9 @@ def _iter_alarms(state: State, node: str) -> Iterator[schema.Alarm]:
         yield build("alarm-real-server", PROXY, "warning", service=f"{PROXY}:80", node=node, servers="10.0.1.12:80")
 
 
-def _list_replicas(node: str) -> list[schema.ReplicaStatus]:
+def _list_replicas(node: str) -> list[ReplicaStatus]:
     """Return the replicas during a resync from node1 to node2. node3 has none, and cannot see them."""
-    source = schema.ReplicaStatus(node="node1", group=DB, resource="r0", promoted_by="drbddisk")
+    source = ReplicaStatus(node="node1", group=DB, resource="r0", promoted_by="drbddisk")
     if node == "node3":
         return [source, replace(source, node="node2")]
     source = replace(source, reported_by=node, state="resyncing", resync_percent=42.5)
@@ -149,7 +182,7 @@ def build_status(state: State, node: str) -> ClusterStatus:
     """Return the status that one node reports."""
     lost = _list_lost_peers(state, node)
     nodes = [
-        schema.NodeStatus(
+        NodeStatus(
             name=name,
             state="online" if name not in lost else "unclean" if name == "node1" else "offline",
             contact="self" if name == node else "lost" if name in lost else "two-way",
@@ -160,22 +193,22 @@ def build_status(state: State, node: str) -> ClusterStatus:
         for name in NODES
     ]
     error = FENCE_ERROR if state == "partitioned" else ""
-    acceptance = schema.RiskAcceptance(
+    acceptance = RiskAcceptance(
         risk="paused-vm", reason="physical servers", nodes=list(NODES), groups=[DB], by="alice", date="2026-11-10"
     )
-    maintenance = schema.StateOverride(
+    maintenance = StateOverride(
         kind="group-maintenance", subject=MAIL, by="alice", at="2026-11-22T09:10:00Z", reason="postfix upgrade"
     )
-    check = schema.CheckStatus(
+    check = CheckStatus(
         node=node, group=WEB, name="site", kind="http", state="passing", since=STARTED_AT, checked_at=NOW - 2
     )
     return ClusterStatus(
-        api=schema.API_VERSION,
+        api=API_VERSION,
         cluster="shop",
         node=node,
         coordinator=None,
         generation=41,
-        quorum=schema.Quorum(quorate=len(lost) < 2, votes=3 - len(lost), expected=3, mode="majority"),
+        quorum=Quorum(quorate=len(lost) < 2, votes=3 - len(lost), expected=3, mode="majority"),
         protection=_build_protection(),
         nodes=nodes,
         links=list(_iter_links(state, node)),
@@ -183,25 +216,25 @@ def build_status(state: State, node: str) -> ClusterStatus:
         location_overrides=[],
         at=NOW,
         version="1.0.0",
-        pings=[schema.PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.3, age_ms=80.0)],
+        pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.3, age_ms=80.0)],
         state_overrides=[maintenance] if state == "degraded" else [],
         alarms=list(_iter_alarms(state, node)),
         settings=[
-            schema.EffectiveSetting(option="warntime", value="1 s", source="default", heartbeat_default="10 s"),
-            schema.EffectiveSetting(option="deadtime", value="3 s", source="file"),
+            EffectiveSetting(option="warntime", value="1 s", source="default", heartbeat_default="10 s"),
+            EffectiveSetting(option="deadtime", value="3 s", source="file"),
         ],
         fence_devices=[
-            schema.FenceDeviceStatus(
+            FenceDeviceStatus(
                 node=name, agent="fence_ipmilan", checked_at=NOW - 20, error=error if name in lost else ""
             )
             for name in NODES
         ],
         checks=[replace(check, output="HTTP 200"), replace(check, group=CACHE, name="redis", kind="tcp")],
         replicas=_list_replicas(node) if state == "resyncing" else [],
-        local_settings=schema.LocalSettings(
+        local_settings=LocalSettings(
             links=[
-                schema.ConfiguredLink(name="eth0", directive="mcast eth0 225.0.0.1", port=694),
-                schema.ConfiguredLink(name="eth1", directive="bcast eth1", port=694),
+                ConfiguredLink(name="eth0", directive="mcast eth0 225.0.0.1", port=694),
+                ConfiguredLink(name="eth1", directive="bcast eth1", port=694),
             ],
             pings=["192.168.100.254"],
         ),
@@ -212,16 +245,16 @@ def build_status(state: State, node: str) -> ClusterStatus:
 # -- Events ------------------------------------------------------------------------------------------------------------
 
 
-def list_events(state: State, node: str) -> list[schema.ClusterEvent]:
+def list_events(state: State, node: str) -> list[ClusterEvent]:
     """Return the events that one node knows of, oldest first."""
-    events: list[schema.ClusterEvent] = []
+    events: list[ClusterEvent] = []
 
     def add(
         at: float, where: str, code: str, subject: str, kind: Any, severity: Any = "info", **arguments: Any
     ) -> None:
         group = GROUPS[subject][0] if subject in GROUPS else ""
         text = coded(code, **{"node": subject, "group": group, **arguments})
-        event = schema.ClusterEvent(id=len(events) + 1, at=at, node=where, code=code, text=text, subject=subject)
+        event = ClusterEvent(id=len(events) + 1, at=at, node=where, code=code, text=text, subject=subject)
         events.append(replace(event, kind=kind, severity=severity))
 
     for name in NODES[1:]:
@@ -246,13 +279,13 @@ def list_events(state: State, node: str) -> list[schema.ClusterEvent]:
 # -- Queries -----------------------------------------------------------------------------------------------------------
 
 
-def _build_agent(name: str, summary: str, *parameters: tuple[str, bool, str | None, str]) -> schema.AgentDetails:
+def _build_agent(name: str, summary: str, *parameters: tuple[str, bool, str | None, str]) -> AgentDetails:
     """Return an agent's metadata. Each parameter is given as (name, required, default, summary)."""
     described = [
-        schema.AgentParameter(name=key, required=required, type="string", default=default, summary=text, description="")
+        AgentParameter(name=key, required=required, type="string", default=default, summary=text, description="")
         for key, required, default, text in parameters
     ]
-    return schema.AgentDetails(name=name, kind="ocf", path="", summary=summary, description=[], parameters=described)
+    return AgentDetails(name=name, kind="ocf", path="", summary=summary, description=[], parameters=described)
 
 
 PGSQL = _build_agent(
@@ -321,26 +354,26 @@ class ShopNode(FakeCluster):
         self.log = list_events(state, node)
         self.reachable = [name for name in NODES if name not in _list_lost_peers(state, node)]
         self.records = [
-            schema.HistoryRecord(at=STARTED_AT - 4, snapshot=build_status("healthy", node)),
-            *(schema.HistoryRecord(at=event.at, event=event) for event in self.log),
-            schema.HistoryRecord(at=FAULT_AT + 3, snapshot=self.current_status),
+            HistoryRecord(at=STARTED_AT - 4, snapshot=build_status("healthy", node)),
+            *(HistoryRecord(at=event.at, event=event) for event in self.log),
+            HistoryRecord(at=FAULT_AT + 3, snapshot=self.current_status),
         ]
         self.records.sort(key=lambda record: record.at)
-        up = schema.LvsServer(endpoint="10.0.1.11:80", state="up", since=STARTED_AT, detail="HTTP 200", connections=120)
+        up = LvsServer(endpoint="10.0.1.11:80", state="up", since=STARTED_AT, detail="HTTP 200", connections=120)
         down = replace(up, state="down", since=NOW - 300, detail="HTTP 503", connections=0)
         servers = [up, replace(down if state == "degraded" else up, endpoint="10.0.1.12:80")]
-        service = schema.LvsService(endpoint=f"{PROXY}:80", scheduler="wlc", servers=servers)
+        service = LvsService(endpoint=f"{PROXY}:80", scheduler="wlc", servers=servers)
         director = next(group.node for group in self.current_status.groups if group.name == PROXY)
         self.lvs_directors = [
-            schema.LvsDirector(node=name, file="ldirectord.cf", serving=name == director, services=[service])
+            LvsDirector(node=name, file="ldirectord.cf", serving=name == director, services=[service])
             for name in self.reachable
         ]
 
     def get_status(self) -> ClusterStatus:
         return self.current_status
 
-    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
-        output = schema.OperationOutput(
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
+        output = OperationOutput(
             group=params.group,
             resource=params.resource,
             operation="start",
@@ -354,53 +387,53 @@ class ShopNode(FakeCluster):
         )
         return [output] if params.resource == "apache2" else []
 
-    async def describe_agent(self, name: str) -> schema.AgentDetails:
+    async def describe_agent(self, name: str) -> AgentDetails:
         return PGSQL if name == PGSQL.name else _build_agent(name, "")
 
-    async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
+    async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         match params:
-            case schema.QueryParams():
+            case QueryParams():
                 return msgspec.Raw(
                     msgspec.json.encode(ANSWERS[type(decode_request(bytes(params.request), QueryRequest))])
                 )
-            case schema.DraftParams():
+            case DraftParams():
                 return self._preview_change(decode_request(bytes(params.request), ChangeRequest))
-            case schema.GroupConfigParams():
+            case GroupConfigParams():
                 title, node, agents = GROUPS[params.group]
-                members = [schema.ResourceConfigInfo(name=name) for name in (params.group, *agents)]
+                members = [ResourceConfigInfo(name=name) for name in (params.group, *agents)]
                 resources = [params.group, *agents.values()]
-                return schema.GroupConfigInfo(preferred_node=node, resources=resources, title=title, members=members)
-            case schema.InventoryParams():
-                services = [schema.ServiceInfo(name=name, summary=text) for name, text in SERVICES.items()]
-                disk = schema.DiskInfo(path="/dev/disk/by-label/data", device="/dev/sdb1", fs="xfs", size=1 << 36)
-                agents_found = [schema.ServiceInfo(name=PGSQL.name, summary=PGSQL.summary)]
+                return GroupConfigInfo(preferred_node=node, resources=resources, title=title, members=members)
+            case InventoryParams():
+                services = [ServiceInfo(name=name, summary=text) for name, text in SERVICES.items()]
+                disk = DiskInfo(path="/dev/disk/by-label/data", device="/dev/sdb1", fs="xfs", size=1 << 36)
+                agents_found = [ServiceInfo(name=PGSQL.name, summary=PGSQL.summary)]
                 return [
-                    schema.NodeInventory(node=name, services=services, disks=[disk], agents=agents_found)
+                    NodeInventory(node=name, services=services, disks=[disk], agents=agents_found)
                     for name in self.reachable
                 ]
         raise NotImplementedError(method)
 
-    def _preview_change(self, request: ChangeRequest) -> schema.DraftResult:
-        draft = schema.DraftResult(
+    def _preview_change(self, request: ChangeRequest) -> DraftResult:
+        draft = DraftResult(
             command=request.format_command(), files=DIFF, down=[name for name in NODES if name not in self.reachable]
         )
         if request.COMMAND != "group add":
             return draft
-        start = schema.PlannedEffect(kind="start", subject="site", node="node2")
+        start = PlannedEffect(kind="start", subject="site", node="node2")
         return replace(draft, files={"haresources": ["+node2 192.168.100.110"]}, effects=[start])
 
-    async def plan_action(self, action: schema.Action) -> schema.ActionPlan:
+    async def plan_action(self, action: Action) -> ActionPlan:
         plan = await super().plan_action(action)
         is_last = action.verb in ("standby", "if-off") and len(self.reachable) == 2
         other = next((name for name in self.reachable if name != action.node), "")
         plan = replace(plan, command=format_action(action, self.current_status.display_names))
         return replace(plan, warnings=[build_message("no-backup-left", node=other)] if is_last else [])
 
-    def _destination(self, action: schema.Action, group: GroupStatus) -> str | None:
+    def _destination(self, action: Action, group: GroupStatus) -> str | None:
         reachable = [name for name in group.prefer if name in self.reachable]
         return super()._destination(action, replace(group, prefer=reachable))
 
-    def plan_effects(self, action: schema.Action) -> list[schema.PlannedEffect]:
+    def plan_effects(self, action: Action) -> list[PlannedEffect]:
         if action.verb == "standby" and action.node is not None:
             message = build_message("mode-standby", node=action.node)
             effects = super().plan_effects(action)
@@ -409,10 +442,10 @@ class ShopNode(FakeCluster):
             return super().plan_effects(action)
         message = build_message("declared-off", node=action.node)
         moves = super().plan_effects(replace(action, verb="if-off"))
-        return [schema.PlannedEffect(kind="mode", subject=action.node, message=message), *moves]
+        return [PlannedEffect(kind="mode", subject=action.node, message=message), *moves]
 
-    async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
-        return schema.ActionResponse(accepted=True, plan=await self.plan_action(action), command_id=1)
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
+        return ActionResponse(accepted=True, plan=await self.plan_action(action), command_id=1)
 
-    async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
-        return schema.SettleResult(done=True, ok=True, messages=[], elapsed_ms=840.0)
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
+        return SettleResult(done=True, ok=True, messages=[], elapsed_ms=840.0)

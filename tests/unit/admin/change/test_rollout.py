@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.change.rollout import _format_reasons, find_start_failure
 from hbcore.api.errors import make_message
-from hbcore.api.schema import ClusterEvent
+from hbcore.api.schema.events import ClusterEvent
 from tests.support.tui.memory_cluster import make_group
 
 

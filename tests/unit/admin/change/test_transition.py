@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.api.errors import ControlError
 from hbcore.api.local_settings import build_local_settings
-from hbcore.api.schema import ClusterStatus, LinkStatus, LocalSettings, Protection, Quorum, ValidateConfigResult
+from hbcore.api.schema.replication import ValidateConfigResult
+from hbcore.api.schema.status import ClusterStatus, LinkStatus, LocalSettings, Protection, Quorum
 from hbcore.config.load import parse_draft
 from hbcore.model.config import SECOND, Timing
 from hbcore.model.timing import PROFILES, can_coexist, compute_lease_timing

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from hbcore.admin.report.collect import ClusterHistory, collect_history, merge_histories
 from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timeline
 from hbcore.api.analysis.alarms import ALARMS
-from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord
+from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.cli.diagnose.report import format_report
 from hbcore.messages.coded_text import coded
 from tests.support.api.memory_backend import sample_status

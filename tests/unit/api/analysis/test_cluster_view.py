@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from hbcore.api.analysis.cluster_view import PeerStatus, list_duplicates, merge_statuses
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.schema import (
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import (
     Alarm,
     ClusterStatus,
     ConfigProgress,
     FenceDeviceStatus,
     GroupState,
-    Message,
     NodeStatus,
     Quorum,
 )

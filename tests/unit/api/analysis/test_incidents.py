@@ -17,7 +17,10 @@ from hbcore.alerts.notifications import update_notifications
 from hbcore.api.analysis.alarms import ALARMS, make_alarm
 from hbcore.api.analysis.cluster_view import MAX_WITNESS_ALARMS, PeerStatus, merge_statuses
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
-from hbcore.api.schema import Action, Alarm, ClusterEvent, ClusterStatus, Message, NodeStatus, Quorum
+from hbcore.api.schema.actions import Action
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import Alarm, ClusterStatus, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import coded
 from hbcore.messages.text_width import display_width

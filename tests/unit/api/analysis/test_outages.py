@@ -9,7 +9,10 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.outages import add_measured_downtime, find_outages, get_deadtime_s
-from hbcore.api.schema import ClusterEvent, ClusterStatus, Message, PlannedEffect
+from hbcore.api.schema.actions import PlannedEffect
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.history.event_log import EventLog
 from hbcore.messages.coded_text import coded
 from tests.support.tui.shop import shop_status

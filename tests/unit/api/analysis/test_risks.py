@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import list_open_risks, list_risks
-from hbcore.api.schema import ClusterStatus, FenceDeviceStatus, Message, Protection, RiskAcceptance
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.status import ClusterStatus, FenceDeviceStatus, Protection, RiskAcceptance
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbcore.config.edit import group_edit

@@ -16,7 +16,7 @@ from hbcore.api.analysis.split_brain_advice import (
     list_recovery_options,
     recommend_survivor,
 )
-from hbcore.api.schema import Acknowledgment, ClusterStatus, ResourceStatus
+from hbcore.api.schema.status import Acknowledgment, ClusterStatus, ResourceStatus
 from hbcore.messages import format_message
 
 LOST, TWO_WAY = "lost", "two-way"

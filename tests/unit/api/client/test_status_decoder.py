@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.api.client.status_decoder import StatusDecoder
 from hbcore.api.sanitize import decode
-from hbcore.api.schema import ClusterStatus
+from hbcore.api.schema.status import ClusterStatus
 from tests.support.tui.memory_cluster import degraded_status, large_status
 
 

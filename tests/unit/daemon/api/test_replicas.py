@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.risks import list_risks
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus
+from hbcore.api.schema.actions import Action, ActionPlan
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.alarm_summary import summarize
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs

@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.client.public import ConnectionTarget, ControlError, list_ssh_routes, resolve_node_target
-from hbcore.api.schema import Alarm, ClusterEvent, NodeStatus
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import Alarm, NodeStatus
 from hbtui.data.merged_events import merge_events
 from hbtui.data.store import MAX_EVENTS, STALE_AFTER_S, StatusSource, StatusStore
 from hbtui.state.model import AppModel

@@ -6,16 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
-from hbcore.api.schema import (
-    AgentDetails,
-    AgentParameter,
-    ConfigFinding,
-    DraftResult,
-    GroupConfigInfo,
-    NodeInventory,
-    ResourceConfigInfo,
-    ServiceInfo,
-)
+from hbcore.api.schema.agents import AgentDetails, AgentParameter
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory, ResourceConfigInfo, ServiceInfo
+from hbcore.api.schema.replication import ConfigFinding
 from hbcore.daemon.api.backend import ABILITIES
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.wizard.catalog import ResourceCatalog

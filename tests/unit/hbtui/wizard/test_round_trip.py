@@ -16,7 +16,7 @@ from hbcore.admin.groups import cib_editor
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.schema import GroupConfigInfo
+from hbcore.api.schema.inventory import GroupConfigInfo
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.tools import parse_xml
 from hbtui.widgets.form import Form, FormField
