@@ -20,12 +20,10 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
     verb, node, group = action.verb, action.node, display_names.get(action.group or "", action.group)
     match verb:
         case "maintenance-on" | "maintenance-off":
-            return [
-                "group" if group else "node" if node else None,
-                "maintenance",
-                group or node,
-                verb.partition("-")[2],
-            ]
+            mode = verb.removeprefix("maintenance-")
+            if group:
+                return ["maintenance", mode, "--group", group]
+            return ["maintenance", mode, "--node" if node else None, node]
         case "cleanup" | "group-restart":
             name = verb.removeprefix("group-")
             return ["resource", name, action.resource, "--group", group] if action.resource else ["group", name, group]

@@ -24,7 +24,7 @@ class ClockReply(msgspec.Struct, frozen=True):
 
 
 class ConfigProblemFact(msgspec.Struct, frozen=True):
-    """An error, warning or suggestion from `hbctl check`.
+    """An error, warning or suggestion from `hbctl config check`.
 
     `location` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
     """
@@ -137,7 +137,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         config_dir: The path of the configuration directory.
         has_config_dir: Whether that directory exists.
         nodes: The configured nodes.
-        problems: The errors and warnings of `hbctl check`.
+        problems: The errors and warnings of `hbctl config check`.
         resolved_addresses: The addresses that the node resolves its own name to.
         addresses: Its IP addresses.
         macs: Its MAC addresses.

@@ -12,7 +12,7 @@ from hbcore.cli.output import EXIT_OK, print_json
 @local_command
 @argument("words", metavar="[COMMAND]...", nargs=-1, help="help-help-command")
 def show_help(invocation: Invocation, words: tuple[str, ...]) -> int:
-    path, rest = tree.split_command(tree.expand_alias(words))
+    path, rest = tree.split_command(words)
     if rest and path not in tree.COMMANDS:
         raise tree.UnknownCommandError(path, rest)
     page = tree.load_path(path).describe()

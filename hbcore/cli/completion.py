@@ -53,7 +53,7 @@ def _complete(shell: str) -> str:
     option = word[: word.find("=") + 1] if word.startswith("-") else ""  # Click leaves it out of the candidates
     items = [
         CompletionItem((option + item.value).removeprefix(kept), help=item.help) if item.type == "plain" else item
-        for item in completer.get_completions(tree.expand_alias(preceding), word)
+        for item in completer.get_completions(preceding, word)
         if item.type != "plain" or SHELL_SAFE.fullmatch(item.value)
     ]
     return "\n".join(map(completer.format_completion, items))

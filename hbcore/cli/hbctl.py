@@ -88,7 +88,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     if argv is None:  # in a process of its own, collections would mostly scan the imported modules
         gc.set_threshold(_GC_THRESHOLD)
         atexit.register(gc.freeze)
-    arguments = tree.expand_alias(sys.argv[1:] if argv is None else argv)
+    arguments = list(sys.argv[1:] if argv is None else argv)
     i18n.set_language({} if "--json" in arguments else os.environ)  # programs that read JSON expect English
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="replace")  # the locale may be unable to encode bar charts and non-ASCII names
@@ -142,7 +142,7 @@ def _report_usage_error(invocation: Invocation, arguments: list[str], error: cli
         print_notice(error.format_message())
     else:
         print_notice("\n".join([f"{invocation.tool}: {usage.explain_error(error)}", *usage.format_advice(error, path)]))
-    return _EXIT_NAGIOS_UNKNOWN if path.rpartition(" ")[2] == "health" else EXIT_USAGE
+    return _EXIT_NAGIOS_UNKNOWN if path == "health" else EXIT_USAGE
 
 
 def _report_error(invocation: Invocation, error: ControlError) -> int:

@@ -93,7 +93,7 @@ def _render_ha_cf() -> Iterator[str]:
 def _render_title(name: str, section: int, summary: str) -> str:
     header = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui manual"\n'
     return (
-        f'.\\" made by hbctl install-service\n{header}.SH NAME\n'
+        f'.\\" made by hbctl install\n{header}.SH NAME\n'
         f"{_escape_roff(name)} \\- {_escape_roff(summary.rstrip('.。'))}\n"
     )
 

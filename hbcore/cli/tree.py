@@ -1,4 +1,4 @@
-"""The command tree of hbctl, and the aliases for other spellings.
+"""The command tree of hbctl. Each job has one command, at one path; `hbcore.cli.usage` answers other spellings.
 
 A command's module is imported only when the command is used, so that hbctl starts quickly. Its description is the
 message "help-" followed by its path, such as "help-group-move", and its examples are "example-group-move".
@@ -36,22 +36,17 @@ COMMANDS = {
     "takeover": "operate.actions:takeover",
     "maintenance": "operate.actions:maintenance",
     "undo": "operate.undo:undo",
-    "check": "configure.config:check",
     "doctor": "diagnose.doctor:doctor",
     "report": "diagnose.report:report",
+    "metrics": "operate.metrics:metrics",
     "cluster setup": "configure.setup:setup",
     "cluster start": "operate.service:start",
     "cluster stop": "operate.service:stop",
-    "cluster maintenance": "operate.actions:cluster_maintenance",
     "cluster rotate-key": "configure.key:rotate_key",
     "cluster force-quorum": "operate.actions:force_quorum",
     "cluster migrate pacemaker": "operate.migrate:pacemaker",
     "node list": "operate.listing:list_nodes",
     "node show": "operate.listing:show_node",
-    "node standby": "operate.actions:standby",
-    "node online": "operate.actions:online",
-    "node takeover": "operate.actions:takeover",
-    "node maintenance": "operate.actions:node_maintenance",
     "node fence": "operate.actions:fence_node",
     "node add": "configure.node:add",
     "node remove": "configure.node:remove",
@@ -66,12 +61,10 @@ COMMANDS = {
     "group start": "operate.actions:start_group",
     "group stop": "operate.actions:stop_group",
     "group restart": "operate.actions:restart_group",
-    "group maintenance": "operate.actions:group_maintenance",
     "group move": "operate.actions:move_group",
     "group unpin": "operate.actions:unpin_group",
     "group test": "configure.group:test_failover",
     "group cleanup": "operate.actions:cleanup_group",
-    "group clear": "operate.actions:clear_group",
     "group ban": "operate.actions:ban_group",
     "group promote": "operate.actions:promote_group",
     "group unmanage": "operate.actions:unmanage_group",
@@ -113,7 +106,7 @@ COMMANDS = {
     "config check": "configure.config:check",
     "config diff": "configure.config:diff",
     "config apply": "configure.config:apply",
-    "config export": "configure.config:export",
+    "config save": "configure.config:save",
     "config history": "configure.config:history",
     "config rollback": "configure.config:rollback",
     "config discard": "configure.config:discard",
@@ -121,7 +114,7 @@ COMMANDS = {
     "config schema": "configure.config:schema",
     "config init": "configure.init:init",
     "config import": "configure.import_config:import_config",
-    "export pacemaker": "configure.export:pacemaker",
+    "config export": "configure.export:export_config",
     "agent list": "operate.agents:list_agents",
     "agent show": "operate.agents:show",
     "lb status": "operate.lvs:status",
@@ -129,15 +122,13 @@ COMMANDS = {
     "lb remove": "configure.lvs:remove",
     "lb drain": "configure.lvs:drain",
     "lb restore": "configure.lvs:restore",
-    "lb setup-backend": "install.real_server:setup_backend",
+    "lb setup-real-server": "install.real_server:setup_real_server",
     "drbd status": "operate.replicas:status",
     "drbd promote": "operate.drbd_recovery:promote",
     "drbd recover": "operate.drbd_recovery:recover",
     "drbd fence-peer": "operate.fence_peer:fence_peer",
     "simulate node-loss": "operate.actions:node_loss",
     "simulate drill": "diagnose.drill:drill",
-    "monitor health": "operate.health:health",
-    "monitor metrics": "operate.metrics:metrics",
     "system install service": "install.service:install_service",
     "system install compat": "install.service:install_compat",
     "system install monitoring": "install.service:install_monitoring",
@@ -148,7 +139,7 @@ COMMANDS = {
     "stdio": "operate.stdio:stdio",
     "replay": "diagnose.replay:replay",
 }
-HIDDEN = ("stdio", "replay", "group clear")
+HIDDEN = ("stdio", "replay")
 
 # The sections of `hbctl --help`, by the message code of their title.
 SECTIONS = {
@@ -157,39 +148,10 @@ SECTIONS = {
         "cluster", "node", "group", "resource", "constraint", "fence", "alert", "risk", "link", "lb", "drbd", "config",
         "agent",
     ),
-    "heading-diagnose": ("check", "doctor", "report", "health", "simulate", "monitor"),
-    "heading-other": ("system", "export", "help", "version"),
+    "heading-diagnose": ("health", "doctor", "report", "simulate", "metrics"),
+    "heading-other": ("system", "help", "version"),
 }  # fmt: skip
 
-# Other spellings, which the help does not list. The longest match applies, unless it begins a longer command path.
-ALIASES = {
-    "ack": "alert ack",
-    "agents": "agent list",
-    "agents show": "agent show",
-    "cleanup": "resource cleanup",
-    "drill": "simulate drill",
-    "fence": "node fence",
-    "firewall": "system firewall",
-    "import": "config import",
-    "init": "config init",
-    "install-compat": "system install compat",
-    "install-monitoring": "system install monitoring",
-    "install-service": "system install service",
-    "key renew": "cluster rotate-key",
-    "logs": "events",
-    "lvs": "lb",
-    "lvs real-server": "lb setup-backend",
-    "metrics": "monitor metrics",
-    "node unstandby": "node online",
-    "output": "resource logs",
-    "reload": "system reload",
-    "restart": "system reload",
-    "risk unaccept": "risk revoke",
-    "stop": "cluster stop",
-    "unstandby": "online",
-    "watch": "events --follow",
-    "whatif": "simulate node-loss",
-}
 _OPTIONS_WITH_VALUE = ("--host", "--socket")
 
 
@@ -216,20 +178,6 @@ def split_command(arguments: Sequence[str]) -> tuple[str, list[str]]:
     while words and words[0] in list_children(path):
         path = f"{path} {words.pop(0)}".lstrip()
     return path, words
-
-
-def expand_alias(arguments: Sequence[str]) -> list[str]:
-    """Return the arguments with an alias replaced by the command that it stands for."""
-    positions = _find_words(arguments)
-    words = [arguments[index] for index in positions]
-    for length in range(min(len(words), 2), 0, -1):
-        spelling = " ".join(words[:length])
-        if spelling in COMMANDS or (length == len(words) and list_children(spelling)):
-            break
-        if spelling in ALIASES:
-            rest = [word for index, word in enumerate(arguments) if index not in positions[:length]]
-            return [*rest[: positions[0]], *ALIASES[spelling].split(), *rest[positions[0] :]]
-    return list(arguments)
 
 
 def list_children(path: str) -> list[str]:

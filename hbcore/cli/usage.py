@@ -36,6 +36,9 @@ _SYNONYMS = {
     "migrate": ("move",),
     "failover": ("move", "takeover"),
     "switchover": ("move", "takeover"),
+    "unstandby": ("online",),
+    "clear": ("unpin", "cleanup"),
+    "failback": ("unpin",),
     "validate": ("check",),
 }
 
@@ -75,7 +78,6 @@ def suggest_commands(parent: str, words: Sequence[str]) -> list[str]:
     siblings = {name: f"{parent} {name}".lstrip() for name in tree.summarize_children(parent)}
     noun = parent or "".join(words[1:2]).removesuffix("s")  # the verb may come first, as in `hbctl list groups`
     listing = [] if parent else [f"{word.removesuffix('s')} list"]
-    aliases = {} if parent else {alias.split()[0]: path for alias, path in reversed(tree.ALIASES.items())}
 
     def find_ending(last_words: Sequence[str]) -> list[str]:
         return [path for path in visible if path.rpartition(" ")[2] in last_words]
@@ -88,6 +90,5 @@ def suggest_commands(parent: str, words: Sequence[str]) -> list[str]:
         or find_ending([word])
         or [siblings[name] for name in find_similar(list(siblings))]
         or find_ending(meanings)
-        or [aliases[name] for name in find_similar(list(aliases))]
         or find_ending(find_similar([path.rpartition(" ")[2] for path in visible]))
     )

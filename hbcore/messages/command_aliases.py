@@ -84,7 +84,7 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "for live updates, use `hbtui` or `hbctl events --follow`"),
     "crm_standby": CommandEquivalent(PACEMAKER, "hbctl standby NODE"),
     "crm_resource": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
-    "crm_verify": CommandEquivalent(PACEMAKER, "hbctl check"),
+    "crm_verify": CommandEquivalent(PACEMAKER, "hbctl config check"),
     "cibadmin": CommandEquivalent(
         PACEMAKER, "hbctl group edit GROUP", "the configuration is in haresources and hbcore.yaml, not XML"
     ),

@@ -61,7 +61,10 @@ def load_contexts(setup: TunnelSetup) -> list[TlsContexts]:
 
 
 def _issue_bundles(setup: TunnelSetup) -> tuple[bytes, bytes]:
-    """Return this node's bundle for each `Authority`, or b"" if it has none. `hbctl check` reports unusable files."""
+    """Return this node's bundle for each `Authority`, or b"" if it has none.
+
+    `hbctl config check` reports unusable files.
+    """
     from hbcore.config.load import load_tunnel_credential
     from hbcore.tunnel.certificates import issue_bundle
 

@@ -53,7 +53,7 @@ def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
         text = format_message(
             f"tui-override-{override.kind}", group=_group_display_name(status, override), node=override.node
         )
-        clear_action = Action(verb="group-clear", group=override.group)
+        clear_action = Action(verb="group-unpin", group=override.group)
         key = f"override:{override.kind}/{override.group}/{override.node}"
         yield OverrideEntry(
             key, text, override.by, override.at, override.expires or "", override.reason or "", clear_action

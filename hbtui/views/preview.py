@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from hbcore.api.client.public import format_expected_downtime
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
-from hbcore.api.schema.status import ClusterStatus, GroupStatus
+from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -22,20 +22,11 @@ MAX_CHANGED_LINES = 4
 _DIFF_TONES = {"+": "ok", "-": "bad"}
 
 
-def has_preferred_node(status: ClusterStatus | None, name: str | None) -> bool:
-    """False for a Pacemaker group that has no node to fail back to."""
-    return not any(
-        group.name == name and group.kind and not group.prefer for group in (status.groups if status else ())
-    )
-
-
 def format_title(action: Action, model: impact.NameSource) -> str:
     """Return what an action does, such as "Move web to node2"."""
     node = model.short_name(action.node or "")
     group = model.display_names.get(action.group or "", action.group or "")
     verb = "fence-off" if action.confirm_off else action.verb
-    if verb == "group-clear" and not has_preferred_node(model.status, action.group):
-        verb = "group-clear-only"
     if action.resource and action.resource != group:
         group = f"{group}/{action.resource}"
     subject = group or node or format_message("tui-whole-cluster")

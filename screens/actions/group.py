@@ -13,8 +13,6 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.agents import HOOKS_RESOURCE
 from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
-from hbcore.messages.i18n import _
-from hbtui.views.preview import has_preferred_node
 from screens.actions.node import confirm_on_node
 from screens.base import BaseApp, UiAction
 from screens.pages.output import OutputPage
@@ -107,16 +105,8 @@ def find_move_blocker(app: BaseApp) -> str | None:
     return require(lambda group: bool(app.model.list_destinations("group-move", group.name)), "tui-no-other-node")(app)
 
 
-def find_failback_blocker(app: BaseApp) -> str | None:
-    def can_fail_back(group: GroupStatus) -> bool:
-        return app.model.is_pinned(group.name) or (bool(group.prefer) and group.node not in (None, group.prefer[0]))
-
-    return require(can_fail_back, "tui-blocked-not-displaced")(app)
-
-
-def get_failback_label(app: BaseApp) -> str:
-    group = app.model.selected_group()
-    return _("Failback") if has_preferred_node(app.model.status, group.name if group else None) else _("Clear")
+def find_unpin_blocker(app: BaseApp) -> str | None:
+    return require(lambda group: app.model.is_pinned(group.name), "tui-blocked-not-pinned")(app)
 
 
 def find_standby_blocker(app: BaseApp) -> str | None:
@@ -147,10 +137,9 @@ ACTIONS = (
     UiAction("group.stop", "X", "Stop", partial(confirm_on_group, "group-stop"), "Stop the group until it is started",
              "groups", GROUP, mutates=True, requires="group-stop", footer=8,
              blocker=require(lambda group: group.target_state == "started", "tui-blocked-stopped")),
-    UiAction("group.failback", "H", "Failback", partial(confirm_on_group, "group-clear"),
-             "Unpin the group and return it to its preferred node", "groups", GROUP,
-             mutates=True, requires="group-clear", footer=1, blocker=find_failback_blocker,
-             live_label=get_failback_label),
+    UiAction("group.unpin", "H", "Unpin", partial(confirm_on_group, "group-unpin"),
+             "Let the group return to its preferred node", "groups", GROUP,
+             mutates=True, requires="group-unpin", footer=1, blocker=find_unpin_blocker),
     UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
              "Clear the failures of the group or resource", "groups", GROUP,
              mutates=True, requires="cleanup", footer=1, suggested=when(needs_cleanup)),

@@ -22,7 +22,7 @@ class WhatIfPage(TableDetailView):
     POLL_INTERVAL_S = 3.0  # keeps the forecast current as the cluster changes
     ACTIONS = (
         UiAction("whatif.mark", "enter,x", "Also fail", lambda app: app.get_view(WhatIfPage).toggle_mark(),
-                 "What if: keep this node failed, to combine failures", "nodes", ("failure",), footer=1),
+                 "Keep this node failed, to combine failures", "nodes", ("failure",), footer=1),
     )  # fmt: skip
     COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 11), Column("RUNS NOW", 40))
 

@@ -1,4 +1,4 @@
-"""The examples in docs/guide are valid: configurations pass `hbctl check`, and hbctl accepts the command lines.
+"""The examples in docs/guide are valid: configurations pass `hbctl config check`, and hbctl accepts the command lines.
 
 A configuration example is a code block whose first line is a comment with the file's path, such as
 `# /etc/ha.d/haresources`. Examples under the same heading are checked together, and `BASE` supplies whatever they omit.
@@ -80,7 +80,7 @@ def collect_examples(markdown: str) -> dict[int, dict[str, str]]:
     for snippet in iter_snippets(markdown):
         if snippet.is_block and (marker := MARKER.match(snippet.text)):
             files, name = examples.setdefault(snippet.section, {}), marker[1]
-            assert name in BASE, f"line {snippet.line}: hbctl check does not read {name}"
+            assert name in BASE, f"line {snippet.line}: hbctl config check does not read {name}"
             assert name not in files, f"line {snippet.line}: a second {name} needs its own heading"
             files[name] = snippet.text
     return examples
@@ -101,7 +101,7 @@ def find_unmarked(markdown: str) -> list[tuple[int, str]]:
 
 
 def check_example(files: dict[str, str], directory: Path, capsys: pytest.CaptureFixture[str]) -> list[str]:
-    """Complete an example from `BASE`, run `hbctl check` on it, and return the errors and warnings."""
+    """Complete an example from `BASE`, run `hbctl config check` on it, and return the errors and warnings."""
     completed = dict(BASE)
     for name, text in files.items():
         is_fragment = name in REQUIRED_LINE and f"\n{REQUIRED_LINE[name]}" not in text
@@ -109,7 +109,7 @@ def check_example(files: dict[str, str], directory: Path, capsys: pytest.Capture
     assert "ldirectord.cf" not in files or "ldirectord.cf" in completed["haresources"], "no group uses ldirectord.cf"
     # Checking as another node keeps the result independent of this host's interfaces and agents.
     node = "node2" if os.uname().nodename.lower() == "node1" else "node1"
-    exit_code = hbctl.main(["check", str(write_config(directory, completed)), "--node", node, "--json"])
+    exit_code = hbctl.main(["config", "check", str(write_config(directory, completed)), "--node", node, "--json"])
     output = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     problems = [str(item) for item in output if item.get("severity") != "note"]
     assert problems or exit_code == 0
@@ -133,7 +133,7 @@ def find_rejected_commands(markdown: str) -> list[str]:
 
 @pytest.fixture(autouse=True)
 def ipvs_available(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Keep `hbctl check` from running modprobe, and from warning on a host without IPVS."""
+    """Keep `hbctl config check` from running modprobe, and from warning on a host without IPVS."""
     monkeypatch.setattr(lvs, "PROC_IP_VS", tmp_path)
 
 
@@ -196,8 +196,8 @@ def test_invalid_example_is_reported(name: str, text: str, tmp_path: Path, capsy
         ("`hbctl group mvoe`", 1),
         ("`hbctl group edit --home node1`", 1),
         ("```\nhbctl group move\n```", 1),
-        ("```\nhbctl stop && hbctl status | cat  # comment\n```", 0),
-        ("```\nhbctl stop; hbctl status \\\n    --bogus\n```", 1),
+        ("```\nhbctl cluster stop && hbctl status | cat  # comment\n```", 0),
+        ("```\nhbctl cluster stop; hbctl status \\\n    --bogus\n```", 1),
     ],
 )
 def test_invalid_command_is_reported(markdown: str, count: int) -> None:

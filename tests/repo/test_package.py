@@ -39,13 +39,6 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
     }
 
 
-def test_stop_command_of_current_and_earlier_units_is_valid() -> None:
-    """An upgrade of a source installation leaves the unit file as it was."""
-    unit = components.render_package_files("/bin")[UNIT_PATH]
-    (current,) = re.findall(r"^ExecStop=-/usr/bin/hbctl (.*)", unit, re.MULTILINE)
-    assert parse_command_line(current.split()) == parse_command_line(["restart", "--by-systemd"]) == "system reload"
-
-
 def test_lock_file_does_not_depend_on_the_python_version() -> None:
     """One library directory must serve every supported Python version."""
     pins = re.findall(r"^\S+==.*$", (ROOT / "requirements.lock").read_text(), re.MULTILINE)

@@ -141,9 +141,9 @@ def hbctl(*args: str, **env: str) -> subprocess.CompletedProcess[str]:
 
 def test_hbctl_localizes_text_but_not_json(tmp_path: Path) -> None:
     (tmp_path / "ha.cf").write_text("keepalive often\n")
-    chinese = hbctl("check", str(tmp_path), **ZH)
+    chinese = hbctl("config", "check", str(tmp_path), **ZH)
     assert "ha.cf:1: 错误: often 不是时间" in chinese.stdout
-    script, english = (hbctl("check", str(tmp_path), "--json", **env) for env in (ZH, {"LC_ALL": "C.UTF-8"}))
+    script, english = (hbctl("config", "check", str(tmp_path), "--json", **env) for env in (ZH, {"LC_ALL": "C.UTF-8"}))
     assert (script.stdout, script.returncode) == (english.stdout, chinese.returncode)
     assert json.loads(script.stdout.splitlines()[0])["text"].isascii()
     assert "用法：" in hbctl("--help", **ZH).stdout

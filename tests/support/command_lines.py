@@ -28,7 +28,7 @@ def parse_command_line(argv: Sequence[str]) -> str:
         click.UsageError: They are invalid.
         click.exceptions.Exit: They ask for help or the version, which is printed.
     """
-    arguments = tree.expand_alias(argv)
+    arguments = list(argv)
     command: click.Command | None = tree.CommandGroup()
     ctx = None
     while isinstance(command, click.Group):
@@ -36,4 +36,4 @@ def parse_command_line(argv: Sequence[str]) -> str:
         _, command, arguments = command.resolve_command(ctx, command.make_parser(ctx).parse_args(arguments)[1])
     assert command is not None
     command.make_context(command.name, arguments, parent=ctx)
-    return tree.split_command(tree.expand_alias(argv))[0]
+    return tree.split_command(argv)[0]

@@ -43,7 +43,7 @@ HA_CF, HARESOURCES, AUTHKEYS, YAML = (
     f"/etc/ha.d/{name}" for name in ("ha.cf", "haresources", "authkeys", "hbcore.yaml")
 )
 RELOAD = ("hbctl", "system", "reload")
-CHECK = ("hbctl", "check")
+CHECK = ("hbctl", "config", "check")
 
 
 def write_httpd(**commands: str) -> str:

@@ -42,9 +42,6 @@ def _render_commands() -> Iterator[str]:
 
 
 def _render_other_names() -> Iterator[str]:
-    yield "## Aliases"
-    yield "These spellings also work, but the help does not list them."
-    yield _render_table(("Alias", "Command"), ((f"`{alias}`", f"`{path}`") for alias, path in tree.ALIASES.items()))
     yield "## Equivalents for other cluster software"
     yield "Given one of these names as its command, as in `hbctl crm_mon`, hbctl prints the equivalent."
     yield _render_table(

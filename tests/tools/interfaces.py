@@ -41,7 +41,7 @@ JSON_COMMANDS = (
     "resource show httpd", "resource logs httpd", "link list", "lb status", "agent list", "agent show Filesystem",
     "standby --yes", "standby --dry-run", "group show missing",
 )  # fmt: skip
-JSON_FILE_COMMANDS = ("check {}", "config set deadtime 2 --local --dry-run --config {}")
+JSON_FILE_COMMANDS = ("config check {}", "config set deadtime 2 --local --dry-run --config {}")
 CONFIG_FILES = {
     "ha.cf": f"bcast lo\nnode node1 {NODE2}\nuse_logd no\n",
     "haresources": "",
@@ -79,7 +79,6 @@ def list_commands() -> Iterator[Names]:
             names = [f"arg{arguments.index(param) + 1}"] if param in arguments else [*param.opts, *param.secondary_opts]
             choices = param.type.choices if isinstance(param.type, click.Choice) else ()
             yield f"hbctl {path}", [*names, *(f"{names[0]}={choice}" for choice in choices)]
-    yield "aliases", (f"{alias}={path}".replace(" ", "_") for alias, path in tree.ALIASES.items())
     yield "exit codes", (f"{name}={value}" for name, value in vars(output).items() if name.startswith("EXIT_"))
     yield "exit codes of health", (f"{name}={getattr(health, name)}" for name in health.STATE_NAMES)
     for code, exit_code in hbctl.EXIT_CODES.items():

@@ -20,7 +20,7 @@ PAGE_OPENERS = {
     "ClustersPage": "ui.clusters",
     "OverridesPage": "ui.overrides",
     "SettingsPage": "ui.settings",
-    "WhatIfPage": "node.whatif",
+    "WhatIfPage": "node.simulate_loss",
 }
 
 

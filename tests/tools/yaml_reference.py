@@ -179,7 +179,7 @@ def _render_timing_table(timing: Timing) -> str:
         f"reset and no stop. A watchdog still resets a hung node after {format_time(WATCHDOG_NS)}",
         "stop_allowance": "With two nodes and no fencing, how long an isolated owner may take to stop a group. The "
         f"peer waits for `grace`, this time and a margin (about {round(unfenced_ns / SECOND)} s by default) before it "
-        "takes over. `hbctl check` prints the delay, and a slower stop raises a warning",
+        "takes over. `hbctl config check` prints the delay, and a slower stop raises a warning",
         "fence_delay": "With two nodes, the head start that keeps them from "
         "[fencing each other](#fencing-with-two-nodes). It must be longer than `keepalive`",
     }
@@ -190,7 +190,7 @@ def _render_timing_table(timing: Timing) -> str:
 def _render_guard_table() -> str:
     rows = {
         "auto": ["Use the guard if the kernel supports it"],
-        "required": ["Refuse to start without kernel support. `hbctl check` on the node reports this"],
+        "required": ["Refuse to start without kernel support. `hbctl config check` on the node reports this"],
         "off": ["Do not use the guard"],
     }
     return _render_table(VALUE_COLUMNS, hbcore_yaml.GUARD_CHOICES, rows)

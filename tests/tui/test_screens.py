@@ -33,7 +33,7 @@ async def test_what_if_page_forecasts_node_failures_for_a_viewer() -> None:
     async with running_tui(NARROW, two_groups(), role="viewer") as tui:
         await tui.select(f"node:{NODE1}")
         await tui.press("D")
-        await tui.shows("What if a node fails", "✖ node1", f"move     {GROUP}", "node1 → node2")
+        await tui.shows("Simulate node loss", "✖ node1", f"move     {GROUP}", "node1 → node2")
         await tui.press("j")
         await tui.shows("✖ node2", "No group would move or stop")
         await tui.press("enter", "k")
@@ -60,9 +60,9 @@ async def test_overrides_page_lists_and_clears_overrides() -> None:
         await tui.press("delete")
         assert tui.app.screen is tui.app.dashboard, "this key deletes a group only on the overview"
         await tui.press("c")
-        await tui.shows(f"Fail back {GROUP}", "node2 → node1")
+        await tui.shows(f"Unpin {GROUP}", "node2 → node1")
         await tui.confirm()
-        assert executed_verbs(tui) == ["group-clear"]
+        assert executed_verbs(tui) == ["group-unpin"]
         tui.cluster.update_status(location_overrides=[])
         await tui.hides(f"{GROUP} pinned to node2")
 

@@ -100,7 +100,7 @@ def _remove_stale_dirs(parent_dir: Path) -> None:
 def validate_files(
     config_dir: Path, files: Mapping[str, bytes | None], running_digest: str = ""
 ) -> ValidateConfigResult:
-    """Run the checks of `hbctl check` on the configuration that would result from replacing some files.
+    """Run the checks of `hbctl config check` on the configuration that would result from replacing some files.
 
     Only new problems are reported, unless the node could not start with the result at all. An exposed password is
     always reported.
@@ -196,7 +196,7 @@ def _is_caused_by_change(problem: Problem, earlier: Sequence[Problem], known: Se
 
 
 def check_files(config_dir: Path, files: Mapping[str, bytes | None]) -> list[ConfigFinding]:
-    """Return everything that `hbctl check` would report after replacing some files, including existing problems."""
+    """Return what `hbctl config check` would report after replacing some files, including existing problems."""
     with stage_files(config_dir, files) as staging_dir:
         problems = run_preflight(staging_dir, os.environ.get("HBCORE_NODE")).problems
     return [problem_to_api(_restore_paths(problem, staging_dir, config_dir)) for problem in problems]

@@ -1,4 +1,4 @@
-"""The preflight checks that `hbctl check` reports and that hbcored must pass to start.
+"""The preflight checks that `hbctl config check` reports and that hbcored must pass to start.
 
 They cover what depends on this host: agents and their parameters, interfaces, subnets, local addresses, settings that
 would make a virtual IP address unreachable, real-time scheduling, and support for the guard (the nftables rules that

@@ -1,4 +1,4 @@
-"""Collect everything that `hbctl check` reports."""
+"""Collect everything that `hbctl config check` reports."""
 
 from __future__ import annotations
 

@@ -155,7 +155,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
 
 
 def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
-    """Convert the errors and warnings of `hbctl check` to facts, and drop its notes except for `SUGGESTIONS`."""
+    """Convert the errors and warnings of `hbctl config check` to facts, and drop its notes except for `SUGGESTIONS`."""
     converted = []
     for problem in problems:
         if problem.severity is Severity.NOTE and problem.code not in SUGGESTIONS:

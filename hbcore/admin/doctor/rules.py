@@ -1,7 +1,7 @@
 """Diagnostic rules that turn the facts of one node, or of a pair of nodes, into findings.
 
 The rules are pure functions. A finding refers to its description and its fix by message code. Problems from `hbctl
-check` are passed through with their original severity.
+config check` are passed through with their original severity.
 """
 
 from __future__ import annotations
@@ -249,7 +249,7 @@ def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
     if facts.uname.lower() != facts.node:
         yield _make_warning(facts, "node-name-override", "uname", node=facts.node, uname=facts.uname)
     if facts.uname.lower().partition(".")[0] == "localhost":
-        return  # the host needs a name first, which `hbctl check` reports
+        return  # the host needs a name first, which `hbctl config check` reports
     if not facts.resolved_addresses:
         yield _make_warning(facts, "unresolved", "hosts", node=facts.node, address=_pick_routable_address(facts))
     elif all(ip.startswith("127.") or ip == "::1" for ip in facts.resolved_addresses):

@@ -132,7 +132,7 @@ def _get_twin_priority(priority: int, twin: Twin) -> int:
 
 
 def _inspect_commands(plan: ClusterPlan, report: ImportReport) -> None:
-    """Inspect the programs of checks and hooks as `hbctl check` will.
+    """Inspect the programs of checks and hooks as `hbctl config check` will.
 
     This machine need not be a node, so the only error is a script that relies on stopping keepalived.
     """

@@ -1,4 +1,4 @@
-"""Export the cluster status to Prometheus, for `hbctl monitor metrics`.
+"""Export the cluster status to Prometheus, for `hbctl metrics`.
 
 `prometheus` converts a status to metrics and formats them. `http_server` serves that text at /metrics.
 """

@@ -63,7 +63,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("address-conflict",   "group",   "clients"),
     Cause("share",              "group",   "clients"),
     Cause("drbd-blocked",       "group",   "clients",       command="drbd status"),
-    Cause("cannot-run",         "group",   "redundancy",    command="check"),
+    Cause("cannot-run",         "group",   "redundancy",    command="config check"),
     Cause("service-failed",     "group",   "failed-before", "fix-service", verb="cleanup", view="logs"),
     Cause("failure-ignored",    "group",   "clients",       "fix-and-restart", verb="group-restart", view="logs"),
     Cause("no-leader",          "group",   "clients"),

@@ -17,7 +17,7 @@ class SetUpBackend(ChangeRequest, frozen=True, kw_only=True):
         undo: Remove the address instead, and restore the ARP settings with the last one.
     """
 
-    COMMAND = "lb setup-backend"
+    COMMAND = "lb setup-real-server"
     ARGUMENTS = ("address",)
 
     address: Annotated[str, Meta(max_length=64)]

@@ -136,7 +136,7 @@ class SecretsResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "validate-config", which runs `hbctl check` on proposed files without installing them.
+    """Parameters of "validate-config", which runs `hbctl config check` on proposed files without installing them.
 
     Attributes:
         files: The files to check in place of the node's own, as in `ConfigVersionInfo.files`.

@@ -1,4 +1,4 @@
-"""`hbctl check` and `hbctl config`: inspect, change and restore the configuration."""
+"""`hbctl config check` and `hbctl config`: inspect, change and restore the configuration."""
 
 from __future__ import annotations
 
@@ -170,10 +170,10 @@ def discard(invocation: Invocation) -> int:
 
 
 @command
-@argument("directory", metavar="DIR", type=click.Path(path_type=Path), help="help-config-export-dir")
-@option("--force", is_flag=True, help="help-config-export-force")
+@argument("directory", metavar="DIR", type=click.Path(path_type=Path), help="help-config-save-dir")
+@option("--force", is_flag=True, help="help-config-save-force")
 @config_option
-def export(invocation: Invocation, directory: Path, force: bool) -> int:
+def save(invocation: Invocation, directory: Path, force: bool) -> int:
     files = run_query(invocation, ShowConfig(masked=False)).files
     differing = config_directory.list_differing(directory, files)
     if not force and (existing := [name for name in differing if (directory / name).exists()]):

@@ -1,16 +1,18 @@
-"""`hbctl export pacemaker`: write the files of a Pacemaker cluster that is equivalent to a configuration."""
+"""`hbctl config export pacemaker`: write the files of a Pacemaker cluster that is equivalent to a configuration."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
 
+import click
+
 from hbcore.admin import new_config
 from hbcore.admin.check import preflight
 from hbcore.admin.export.convert import export_pacemaker
 from hbcore.admin.export.corosync import parse_addresses
 from hbcore.admin.export.source import load_source
-from hbcore.cli.command import Invocation, config_option, local_command, option
+from hbcore.cli.command import Invocation, argument, config_option, local_command, option
 from hbcore.cli.output import print_json, print_lines
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
@@ -18,10 +20,11 @@ from hbcore.paths import get_config_dir
 
 
 @local_command
+@argument("software", metavar="pacemaker", type=click.Choice(["pacemaker"]), help="help-export-format")
 @option("--output", metavar="DIR", required=True, help="help-export-output")
 @option("--address", "addresses", metavar="NODE=IP[,IP]", multiple=True, help="help-export-address")
 @config_option
-def pacemaker(invocation: Invocation, output: str, addresses: Sequence[str]) -> int:
+def export_config(invocation: Invocation, software: str, output: str, addresses: Sequence[str]) -> int:
     """Write the files, and print what was not translated.
 
     Returns:

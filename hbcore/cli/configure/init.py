@@ -1,4 +1,4 @@
-"""`hbctl config init`: write a first configuration that passes `hbctl check`, with explanatory comments.
+"""`hbctl config init`: write a first configuration that passes `hbctl config check`, with explanatory comments.
 
 Settings that the options omit are detected from this host. Either all files are written or none, and no existing file
 is overwritten. The files are kept only if they pass the same validation as at hbcored's startup. The key is newly
@@ -38,7 +38,7 @@ from hbcore.paths import get_config_dir
 @option("--address", metavar="IP[/MASK[/DEVICE]]", help="help-init-address")
 @option("--service", "services", metavar="SERVICE", multiple=True, help="help-init-service")
 @option("--name", metavar="NAME", default="", help="help-init-name")
-@option("--device", "--interface", "devices", metavar="DEVICE", multiple=True, help="help-init-device")
+@option("--interface", "devices", metavar="DEVICE", multiple=True, help="help-init-device")
 @option("--ping", metavar="IP", help="help-init-ping")
 @option("--profile", type=click.Choice(list(PROFILES)), help="help-init-profile")
 @option("--node", metavar="NAME", help="help-init-node")

@@ -15,11 +15,11 @@ from hbcore.model.timing import PROFILES
 
 @command
 @argument("servers", metavar="[USER@]NODE...", nargs=-1, required=True, help="help-setup-nodes")
-@option("--address", "--vip", "address", metavar="IP[/MASK[/DEVICE]]", default="", help="help-setup-address")
+@option("--address", metavar="IP[/MASK[/DEVICE]]", default="", help="help-setup-address")
 @option("--service", "services", metavar="SERVICE", multiple=True, help="help-setup-service")
 @option("--name", metavar="NAME", default="", help="help-setup-name")
 @option("--witness", "witnesses", metavar="[USER@]NODE", multiple=True, help="help-setup-witness")
-@option("--interface", "--device", "interfaces", metavar="DEVICE", multiple=True, help="help-setup-interface")
+@option("--interface", "interfaces", metavar="DEVICE", multiple=True, help="help-setup-interface")
 @option("--ping", metavar="IP", default="", help="help-init-ping")
 @option("--profile", type=click.Choice(list(PROFILES)), help="help-setup-profile")
 @option("--test-failover", is_flag=True, help="help-setup-test-failover")

@@ -1,4 +1,4 @@
-"""`hbctl lb setup-backend`: configure a host as a real server behind an IPVS load balancer."""
+"""`hbctl lb setup-real-server`: configure a host as a real server behind an IPVS load balancer."""
 
 from __future__ import annotations
 
@@ -11,5 +11,5 @@ from hbcore.cli.command import Invocation, argument, command, confirmation_optio
 @argument("address", help="help-lvs-address")
 @option("--undo", is_flag=True, help="help-lvs-undo")
 @confirmation_options
-def setup_backend(invocation: Invocation, address: str, undo: bool) -> int:
+def setup_real_server(invocation: Invocation, address: str, undo: bool) -> int:
     return run_change(invocation, SetUpBackend(address=address, undo=undo))

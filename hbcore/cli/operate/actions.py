@@ -37,7 +37,6 @@ DEFAULT_TIMEOUT_S = 60.0
 PROGRESS_POLL_S = 1.0
 PROGRESS_REPEAT_S = 10.0  # interval of progress messages while nothing changes
 SCOPES = get_args(Scope)
-MODES = ("on", "off")
 # As `Action.node`, stands for the connected node until names are resolved. No command line can contain it.
 THIS_NODE = "\0"
 # The verbs that are refused without a prompt or --yes, and the message code of that refusal.
@@ -63,7 +62,6 @@ resource_argument = argument("resource", help="help-resource-name")
 resource_group_option = option("--group", metavar="GROUP", help="help-resource-group")
 _optional_node = argument("node", required=False, help="help-one-node")
 _optional_scope = argument("scope", required=False, help="help-scope")
-_mode_argument = argument("mode", type=click.Choice(MODES), metavar="on|off", help="help-maintenance-mode")
 _duration_option = option("--for", "duration_s", metavar="DURATION", callback=_parse_duration, help="help-for")
 _compat_option = option("--compat", is_flag=True, hidden=True, help="help-compat")
 
@@ -113,10 +111,9 @@ def online(invocation: Invocation, node: str | None) -> int:
 
 @command
 @argument("node", help="help-fence-node")
-@option("--confirm-off", "is_off", is_flag=True, help="help-confirm-off")
 @action_options
-def fence_node(invocation: Invocation, node: str, is_off: bool) -> int:
-    return run_action(invocation, Action(verb="fence", node=node, confirm_off=is_off))
+def fence_node(invocation: Invocation, node: str) -> int:
+    return run_action(invocation, Action(verb="fence", node=node))
 
 
 @command
@@ -151,7 +148,7 @@ def node_loss(invocation: Invocation, nodes: Sequence[str]) -> int:
 
 
 @command
-@_mode_argument
+@argument("mode", type=click.Choice(("on", "off")), metavar="on|off", help="help-maintenance-mode")
 @option("--node", metavar="NODE", help="help-maintenance-node")
 @option("--group", metavar="GROUP", help="help-maintenance-group")
 @action_options
@@ -159,37 +156,6 @@ def maintenance(invocation: Invocation, mode: str, node: str | None, group: str 
     if node is not None and group is not None:
         raise click.UsageError(format_message("maintenance-one-scope"))
     return run_action(invocation, Action(verb=f"maintenance-{mode}", node=node, group=group))
-
-
-@command
-@_mode_argument
-@action_options
-def cluster_maintenance(invocation: Invocation, mode: str) -> int:
-    return run_action(invocation, Action(verb=f"maintenance-{mode}"))
-
-
-@command
-@argument("words", nargs=-1, required=True, metavar="[NODE] on|off", help="help-node-and-mode")
-@action_options
-def node_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
-    node, mode = _split_mode(words, is_name_required=False)
-    return run_action(invocation, Action(verb=f"maintenance-{mode}", node=_default_node(node)))
-
-
-@command
-@argument("words", nargs=-1, required=True, metavar="GROUP on|off", help="help-group-and-mode")
-@action_options
-def group_maintenance(invocation: Invocation, words: Sequence[str]) -> int:
-    group, mode = _split_mode(words, is_name_required=True)
-    return run_action(invocation, Action(verb=f"maintenance-{mode}", group=group))
-
-
-def _split_mode(words: Sequence[str], *, is_name_required: bool) -> tuple[str | None, str]:
-    """Return the name, if any, and the mode from NAME and on|off, which may be given in either order."""
-    *names, mode = words if words[-1] in MODES else words[::-1]
-    if mode not in MODES or len(names) > 1 or (is_name_required and not names):
-        raise click.UsageError(format_message("usage-name-and-mode"))
-    return next(iter(names), None), mode
 
 
 # -- Groups and resources ----------------------------------------------------------------------------------------------
@@ -230,9 +196,9 @@ def _build_resource_command(verb: str) -> HbctlCommand:
 
 start_group = _build_group_command("group-start")
 stop_group = _build_group_command("group-stop")
+restart_group = _build_group_command("group-restart")
 unpin_group = _build_group_command("group-unpin")
 cleanup_group = _build_group_command("cleanup")
-clear_group = _build_group_command("group-clear")
 unmanage_group = _build_group_command("group-unmanage")
 manage_group = _build_group_command("group-manage")
 move_group = _build_placement_command("group-move", "help-group-node")
@@ -240,14 +206,6 @@ ban_group = _build_placement_command("group-ban", "help-banned-node")
 promote_group = _build_placement_command("group-promote", "help-promoted-node")
 restart_resource = _build_resource_command("group-restart")
 cleanup_resource = _build_resource_command("cleanup")
-
-
-@command
-@group_argument
-@argument("resource", required=False, help="help-restart-resource")
-@action_options
-def restart_group(invocation: Invocation, group: str, resource: str | None) -> int:
-    return run_action(invocation, Action(verb="group-restart", group=group, resource=resource))
 
 
 # -- Planning, confirming and waiting ----------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""`hbctl monitor metrics`: print Prometheus metrics, write them to a file, or serve them over HTTP.
+"""`hbctl metrics`: print Prometheus metrics, write them to a file, or serve them over HTTP.
 
 A daemon that does not answer is reported as `hbcore_up 0`. The file is replaced atomically.
 `hbcore.admin.metrics.prometheus` defines the metrics.

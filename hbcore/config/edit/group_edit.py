@@ -2,7 +2,7 @@
 
 Entries in hbcore.yaml are renamed and removed along with their group or resource. The new haresources is parsed again,
 and `UnsafeEditError` is raised if it differs from the old one by anything but the requested change. Validating the new
-values is left to `hbctl check`.
+values is left to `hbctl config check`.
 """
 
 from __future__ import annotations
@@ -280,7 +280,7 @@ def _finish_edit(
     """
     groups, problems = haresources.parse(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
-        return GroupFiles(text, files.yaml)  # a value is invalid; `hbctl check` reports it
+        return GroupFiles(text, files.yaml)  # a value is invalid; `hbctl config check` reports it
     expected = haresources.parse("".join(" ".join(draft.words) + "\n" for draft in drafts))[0]
     if _to_comparable(groups) != _to_comparable(expected):
         raise UnsafeEditError(text)

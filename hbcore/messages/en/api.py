@@ -58,7 +58,7 @@ MESSAGES: dict[str, str] = {
     # Connecting to a node
     "bad-target": "{target} is not a valid target. Use a socket path or [USER@]HOST[:PORT].",
     "no-daemon": "hbcored is not running on this node (no response on {path}). Run `systemctl start hbcored`; if that "
-    "fails, run `hbctl check`.",
+    "fails, run `hbctl config check`.",
     "socket-not-permitted": "Permission denied for {path}. Use sudo, or join the group haclient (read-only: haviewer).",
     "socket-error": "Cannot connect to {path}: {error}.",
     "no-response": "{target} accepted the connection but did not respond within {seconds:g} s. hbcored may be "

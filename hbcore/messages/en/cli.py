@@ -9,7 +9,6 @@ MESSAGES: dict[str, str] = {
     "help-json": "print JSON",
     "help-sudo": "run hbctl through sudo on the target host",
     "help-since": "start time: 10m, 2h or 3d (ago), 14:05, 2026-11-22T14:05, or Unix seconds",
-    "help-restart-resource": "restart only this resource and those after it in the group",
     "help-maintenance-mode": "on: do not start, stop or recover resources; off: resume",
     "help-maintenance-group": "apply only to the named group",
     "stop-group-maintenance": "{group} is in maintenance and was left as it is",
@@ -33,7 +32,7 @@ MESSAGES: dict[str, str] = {
     "help-group-start-order": "reorder existing resources: repeat this option for each one, in the new start order",
     "help-group-remove-resource": "remove this resource",
     "help-group-comments": "keep the group's comments in haresources",
-    "help-config": "Show, change and restore the configuration.",
+    "help-config": "Validate, show, change and restore the configuration.",
     "help-config-copy": "Copy one node's configuration to the others over SSH. Use it after editing the files by hand, "
     "or to repair a node that missed a change. It shows the differences first, keeps replaced files as NAME.before, "
     "and never displays keys. Scripts in resource.d are not copied.",
@@ -109,7 +108,7 @@ MESSAGES: dict[str, str] = {
     "key-plan": "Install a new heartbeat key and new tunnel credentials on {nodes}",
     "key-rotated": "The new keys are in place on {nodes}.",
     "help-key-nodes": "SSH targets of the other nodes, if they differ from the node names",
-    "key-config-invalid": "The configuration in {path} has errors, so the key was not renewed. Run `hbctl check "
+    "key-config-invalid": "The configuration in {path} has errors, so the key was not renewed. Run `hbctl config check "
     "{path}`.",
     "key-differs": "{first} and {node} sign with keys that the other's authkeys lacks, so nothing was changed. "
     "Restore the key that is in use on both, and run the command again.",
@@ -145,7 +144,6 @@ MESSAGES: dict[str, str] = {
     "help-group-node": "target node (default: chosen by the cluster)",
     "force-unconfirmed": "forcing quorum needs confirmation: run the command in a terminal, or add --yes",
     "help-fence-node": "full node name or short host name",
-    "help-confirm-off": "confirm that you have verified that the node is powered off",
     "help-role": "limit this connection to a role; viewer is read-only",
     "help-dry-run": "show the plan without executing it",
     "help-wait": "wait until the command has taken effect (the default)",

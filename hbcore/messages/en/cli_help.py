@@ -12,7 +12,7 @@ MESSAGES: dict[str, str] = {
     "help-exit-codes": "Exit codes: 0 success, 1 refused or failed, 2 usage error, 3 no daemon, 4 permission denied.",
     "help-see-commands": "Run `{command} COMMAND --help` for the options and examples of a command.",
     "help-cluster": "Set up, start and stop the cluster, and rotate its key.",
-    "help-node": "List, add, remove and fence nodes, or put them in standby.",
+    "help-node": "List, add, remove and fence nodes.",
     "help-group": "Add, edit, move, start and stop groups of resources. A group, such as a virtual IP and a web "
     "server, runs on one node and fails over as a unit.",
     "help-resource": "Add, change, check and restart the resources of a group. A resource is a virtual IP, a file "
@@ -24,7 +24,6 @@ MESSAGES: dict[str, str] = {
     "help-agent": "List resource and fence agents, and show their parameters.",
     "help-lb": "Show and change the real servers of the load balancer.",
     "help-simulate": "Predict what happens in a failure, without causing one.",
-    "help-monitor": "Report to Nagios, Icinga, Prometheus or Zabbix.",
     "help-system": "Reload hbcored, install its files, or print firewall rules.",
     "help-system-install": "Install the systemd unit and optional components.",
     "help-help": "Show the help of a command.",

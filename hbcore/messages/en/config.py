@@ -643,7 +643,7 @@ HOST_CHECKS = {
     "ipv6-off": "IPv6 is disabled on {device}, so {ip} cannot be added: sysctl -w "
     "net.ipv6.conf.{device}.disable_ipv6=0",
     "vip-on-lo": "this node has {ip} on lo and answers ARP for it even while another node runs the group: run `hbctl "
-    "lb setup-backend {ip}`",
+    "lb setup-real-server {ip}`",
     "arp-ignore": "{device} has arp_ignore {value} and does not answer ARP for {ip}, so other nodes would consider "
     "the address free: sysctl -w net.ipv4.conf.{device}.arp_ignore=0 (also for conf.all)",
     "arp-proxy": "{device} has proxy_arp_pvlan 1, so this node answers ARP for {ip} even while another node holds it, "

@@ -1,12 +1,10 @@
-"""Messages of `hbctl check`, `hbctl config` and `hbctl link`, and of changes to ha.cf in a running cluster."""
+"""Messages of `hbctl config check`, `hbctl config` and `hbctl link`, and of changes to ha.cf in a running cluster."""
 
 MESSAGES: dict[str, str] = {
     # Help: check and config
-    "help-check": "Validate the configuration. Errors are listed first, and the exit code is 1 if there are any. "
-    "Nothing is changed.",
-    "example-check": "hbctl check\nhbctl check ./ha.d --node node2",
-    "help-config-check": "Validate the configuration. This is the same as `hbctl check`.",
-    "example-config-check": "hbctl config check\nhbctl --host root@node1 config check",
+    "help-config-check": "Validate the configuration files before they are loaded. Errors are listed first, and the "
+    "exit code is 1 if there are any. Nothing is changed.",
+    "example-config-check": "hbctl config check\nhbctl config check ./ha.d --node node2",
     "help-path": "A configuration directory or one of its files (default: /etc/ha.d). With --host, the path is on "
     "that host.",
     "help-check-node": "Check as this node (default: the host that runs the check).",
@@ -48,11 +46,11 @@ MESSAGES: dict[str, str] = {
     "example-config-apply": "hbctl config apply\nhbctl --host root@node1 config apply ./ha.d --dry-run",
     "help-config-apply-dir": "A directory on this machine with ha.cf, haresources, hbcore.yaml or ldirectord.cf. "
     "Without it, the files that were edited on the node are applied.",
-    "help-config-export": "Save the configuration files in a directory. Edit them there, then run `hbctl config "
-    "apply`. authkeys and secret files are not exported.",
-    "example-config-export": "hbctl --host root@node1 config export ./ha.d",
-    "help-config-export-dir": "A directory on this machine. It is created if necessary.",
-    "help-config-export-force": "Overwrite files that have other contents.",
+    "help-config-save": "Save the configuration files in a directory. Edit them there, then run `hbctl config apply`. "
+    "authkeys and secret files are not exported.",
+    "example-config-save": "hbctl --host root@node1 config save ./ha.d",
+    "help-config-save-dir": "A directory on this machine. It is created if necessary.",
+    "help-config-save-force": "Overwrite files that have other contents.",
     "help-config-schema": "Print the JSON Schema of hbcore.yaml. Editors and linters use it for completion and "
     "validation.",
     "example-config-schema": "hbctl config schema > hbcore.yaml.schema.json",
@@ -98,7 +96,7 @@ MESSAGES: dict[str, str] = {
     "apply-reverts": "This undoes version {version} by {user}. If the file is based on an older version, add that "
     "change to it first (`hbctl config history`).",
     "apply-masked": "{name} contains a masked password (****), as printed by `hbctl config show`. Get the real files "
-    "with `hbctl config export`.",
+    "with `hbctl config save`.",
     "apply-secret-name": "{path} is not a valid name for a secret file. Rename or remove it.",
     "apply-secret-differs": "{path} exists on the cluster with another value, and is never overwritten. Save the new "
     "value under a new name, and refer to that in hbcore.yaml.",
@@ -154,7 +152,7 @@ MESSAGES: dict[str, str] = {
     "To continue without it, run `hbctl config apply --force`.",
     "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
     "version-withheld": "{node} does not send version {number} to a witness, because it contains a secret or names "
-    "no witness. Run `hbctl check` there.",
+    "no witness. Run `hbctl config check` there.",
     "review-outcome-unknown": "{node} may have committed the change before contact was lost. Check `hbctl config "
     "history` when it is back. {reason}",
     "review-one-server": "only {node} will have this change until another server returns; do not start another one "

@@ -1,9 +1,10 @@
 """Messages of `hbctl doctor`. Codes that start with "dr-" describe a problem, and "fix-" its solution."""
 
 MESSAGES: dict[str, str] = {
-    "help-doctor": "Diagnose a node and suggest a fix for each problem. This checks the configuration, host name, "
-    "interfaces, services, ports and firewall. With --peer, it also checks the other nodes over SSH and compares their "
-    "files, keys, clocks and users. It changes nothing, and exits with 1 if it finds an error or a warning.",
+    "help-doctor": "Find what is wrong with a node's setup, and how to fix it. This examines the configuration, host "
+    "name, interfaces, services, ports and firewall, and works without hbcored. With --peer, it also examines the "
+    "other nodes over SSH and compares their files, keys, clocks and users. It changes nothing, and exits with 1 if "
+    "it finds an error or a warning.",
     "example-doctor": "hbctl doctor\nhbctl doctor --peer\nhbctl doctor --host admin@node1 --sudo --peer",
     "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
     "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "

@@ -67,7 +67,7 @@ MESSAGES: dict[str, str] = {
     "fence-peer-peer-off": "DRBD resource {name} may continue: the peer is off",
     "fence-peer-refused": "DRBD resource {name} must not continue without its peer: see `hbctl drbd status`",
     "fence-peer-failed": "DRBD resource {name} must not continue without its peer: {reason}",
-    # hbctl check and doctor
+    # hbctl config check and doctor
     "drbd-check-add-settings": "DRBD resource {name} cannot rule out stale data (protection gap H8). On both nodes, "
     "merge these settings into the resource at {file}, then run `drbdadm adjust {name}`: {lines}",
     "drbd-check-other-hosts": "DRBD resource {name} is defined for {hosts}, but its group runs on {nodes}: the `on` "
@@ -106,7 +106,7 @@ MESSAGES: dict[str, str] = {
     "replica-peer-off": "{group}: DRBD resource {resource} continues without {peer}, which is off",
     "fencing-replica": "fencing {node}: DRBD has lost its connection to it, and cannot continue until it is off",
     "gap-H8": "DRBD is not configured to rule out stale data on both nodes, so every failover needs a confirmation: "
-    "`hbctl check` prints the lines to add",
+    "`hbctl config check` prints the lines to add",
     "gap-H8-allowed": "`stale_data: allow` permits promoting a DRBD replica that may lack acknowledged writes. "
     "Remove it from hbcore.yaml to require a confirmation",
     # Alarms, health and forecasts
@@ -147,8 +147,9 @@ MESSAGES: dict[str, str] = {
     "drbd-wait-silence": "It continues once {peer} has been silent for the grace period. If its host still answers, "
     "restore the replication link or power it off",
     "drbd-wait-state": "It waits until the state of DRBD can be read",
-    "drbd-wait-no-handler": "No fence-peer handler is running. If that lasts, check the kernel log and `hbctl check`. "
-    "Then restore the replication link to {peer}, or run `drbdadm disconnect` and `drbdadm connect` to call it again",
+    "drbd-wait-no-handler": "No fence-peer handler is running. If that lasts, check the kernel log and `hbctl config "
+    "check`. Then restore the replication link to {peer}, or run `drbdadm disconnect` and `drbdadm connect` to call "
+    "it again",
     "unverified-drbd": "The state of DRBD resource {resource} has not been read on {node} yet.",
     "health-drbd": "DRBD resource {resource} on {node}: {state}. See `hbctl drbd status`.",
     "plan-replica-pauses": "DRBD suspends writes until {partner_node} is known to be off, then continues without a "

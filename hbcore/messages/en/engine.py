@@ -106,7 +106,7 @@ MESSAGES: dict[str, str] = {
     "wrong host. If it is a cluster node, check what runs there. Otherwise change its address or, on a router, disable "
     "proxy ARP",
     "vip-conflict-director": "{group}: another host (MAC {mac}) also answers for {ip}, so clients may bypass the load "
-    "balancer. If it is a real server, run `hbctl lb setup-backend {address}` on it. Otherwise change its address",
+    "balancer. If it is a real server, run `hbctl lb setup-real-server {address}` on it. Otherwise change its address",
     "peer-answers": "{group}: stopping on {node} to avoid an IP address conflict: {peer} released the group but still "
     "answers for {ip}",
     "persist-restored": "state is being saved to disk again",
@@ -191,8 +191,8 @@ MESSAGES: dict[str, str] = {
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
     "why-config-differs": "the nodes do not have the same definition of it yet: see the alarms in `hbctl status`",
-    "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
-    "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl check`",
+    "why-script-missing-here": "a required script is missing on {node}: see `hbctl config check`",
+    "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl config check`",
     "why-disk-locked": "{node} has no write access to the shared disk: see the alarms in `hbctl status`, or "
     "the warnings of `hbctl fence list`",
     "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
@@ -212,8 +212,8 @@ MESSAGES: dict[str, str] = {
     "why-address-no-prefix": "the netmask of its virtual IP is unknown until the interface has an address in that "
     "subnet",
     "why-address-device-down": "the interface for its virtual IP is down on {node}",
-    "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic: `hbctl check` "
-    "shows which interface to use",
+    "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic: `hbctl config "
+    "check` shows which interface to use",
     "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual: run `hbctl group "
     "start {group}`",
     "why-takeover-scheduled": (
@@ -560,7 +560,7 @@ MESSAGES: dict[str, str] = {
     "bad-group-name": "invalid group name: {group}",
     "too-many-overrides": "the cluster has reached its limit of {max} overrides",
     "fence-no-device": "{node} has no fence device (`fencing` in hbcore.yaml). If you have verified that it is off, "
-    "add --confirm-off",
+    "run `hbctl fence confirm {node}`",
     "preview-only": "this action can only be previewed, not executed",
     "fence-in-progress": "{node} is already being fenced",
     "plan-power-off": "{node} is powered off immediately; unsaved data is lost",
@@ -657,10 +657,11 @@ MESSAGES: dict[str, str] = {
         "killed {count} script left running by the previous hbcored; probing its resource again",
         "killed {count} scripts left running by the previous hbcored; probing their resources again",
     ),
-    "reload-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl check` and the log",
+    "reload-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl config check` and the "
+    "log",
     "reload-failed-systemd": "the new hbcored failed to start, so systemd is stopping the old one and its services. "
-    "`hbctl check` shows the error. Next time use `hbctl system reload`, which keeps the old hbcored running if the "
-    "new one fails",
+    "`hbctl config check` shows the error. Next time use `hbctl system reload`, which keeps the old hbcored running "
+    "if the new one fails",
     "reload-process-died": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
     "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl system "
     "reload`",
@@ -678,7 +679,7 @@ MESSAGES: dict[str, str] = {
     "`hbctl cluster stop` there or, if it is off, `hbctl fence confirm {name}`; then run `hbctl system reload`",
     "reload-node-unreachable": "reload refused: the node list cannot change while {name} is unreachable",
     "reload-timing-unconfirmed": "reload refused: {name} did not confirm the longer deadtime or grace period, and "
-    "could take over too early. Restore the heartbeats or, if that node is off, run `hbctl fence NODE --confirm-off`; "
+    "could take over too early. Restore the heartbeats or, if that node is off, run `hbctl fence confirm NODE`; "
     "then reload again",
     "reload-last-link": "reload refused: the edit of {location} leaves no heartbeat link to {name} that is known to "
     "work. Restore the old link, and remove it only once the new one works; see `hbctl link list`",
@@ -687,7 +688,7 @@ MESSAGES: dict[str, str] = {
     "{name}. Try again in a few seconds",
     "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
     "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
-    "unusable. See `hbctl check`, correct the file, then run `hbctl system reload`",
+    "unusable. See `hbctl config check`, correct the file, then run `hbctl system reload`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",
     "pulse-removes-vips": "hbcored: removing the virtual IPs of {groups}: the network is unreachable or hbcored is "
     "hung",
@@ -703,7 +704,7 @@ MESSAGES: dict[str, str] = {
     "authkeys-invalid": "authkeys is invalid; keeping the current keys: {problem}",
     "config-files-changed": "ha.cf, haresources or hbcore.yaml has changed. Run `hbctl system reload` to reload",
     "hbcored-config-invalid": "hbcored did not start: {path} has the errors above. To list them again, run `hbctl "
-    "check {path}`",
+    "config check {path}`",
     "hbcored-about": "High-availability daemon: heartbeats, failover and virtual IPs. Runs in the foreground.",
     "hbcored-config": "directory with ha.cf, authkeys and haresources",
     "hbcored-state": "directory for persistent state",

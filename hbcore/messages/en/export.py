@@ -1,16 +1,16 @@
-"""Messages of `hbctl export pacemaker`: its output, its refusals, and what it cannot translate."""
+"""Messages of `hbctl config export pacemaker`: its output, its refusals, and what it cannot translate."""
 
 COMMAND_OUTPUT = {
-    "help-export": "Translate the configuration for other cluster software.",
-    "help-export-pacemaker": "Translate the configuration for Pacemaker and Corosync. This writes corosync.conf, "
-    "cib.xml and the files that they need to a directory, and lists what has no equivalent. It refuses if Pacemaker "
-    "would protect the data less than hbcored does. The cluster is not changed.",
-    "example-export-pacemaker": "hbctl export pacemaker --output pcmk\nhbctl export pacemaker --config ha.d --output "
-    "pcmk --address node1=10.0.0.1,10.0.1.1 --address node2=10.0.0.2,10.0.1.2",
+    "help-config-export": "Translate the configuration for Pacemaker and Corosync. This writes corosync.conf, cib.xml "
+    "and the files that they need to a directory, and lists what has no equivalent. It refuses if Pacemaker would "
+    "protect the data less than hbcored does. The cluster is not changed.",
+    "example-config-export": "hbctl config export pacemaker --output pcmk\nhbctl config export pacemaker --config "
+    "ha.d --output pcmk --address node1=10.0.0.1,10.0.1.1 --address node2=10.0.0.2,10.0.1.2",
+    "help-export-format": "the software to translate the configuration for",
     "help-export-output": "directory for the new files; existing files are never overwritten",
     "help-export-address": "a node's IP address on each Corosync link; repeat it for every node (default: one link, "
     "between the node names)",
-    "export-config-error": "{location}: {error} (fix this and try again; `hbctl check {path}` lists all errors)",
+    "export-config-error": "{location}: {error} (fix this and try again; `hbctl config check {path}` lists all errors)",
     "export-address-syntax": "--address {value} is invalid. Write a node and its IP addresses, as in "
     "node1=10.0.0.1,10.0.1.1.",
     "export-address-mismatch": "Give --address for each of {nodes}, and for no unknown node. Each needs the same "
@@ -41,7 +41,7 @@ REFUSALS = {
     "export the configuration without it, and add an agent that tests the same",
     "export-no-agent": "Pacemaker has no agent that can run {resource} in this form: replace it with an OCF agent or "
     "a systemd service",
-    "export-script-unusable": "{path} cannot be run: `hbctl check` shows the reason",
+    "export-script-unusable": "{path} cannot be run: `hbctl config check` shows the reason",
     "export-secret-unusable": "cannot use the secret in {path}: {reason}",
     "export-secret-value": "Pacemaker cannot read the secret {name} from a file: it must be one line of at most "
     "{limit} bytes that does not end in a space",

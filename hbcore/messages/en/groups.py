@@ -46,7 +46,7 @@ MESSAGES: dict[str, str] = {
     "stops or moves.",
     "example-resource-remove": "hbctl resource remove nginx\nhbctl resource remove Filesystem --group db",
     "help-resource-disable": "Keep a resource stopped while its group runs. The resources that follow it stay stopped "
-    "too. A running group is restarted without them. To work on a service without any restart, use `hbctl group "
+    "too. A running group is restarted without them. To work on a service without any restart, use `hbctl "
     "maintenance` instead.",
     "example-resource-disable": "hbctl resource disable backup-agent",
     "help-resource-enable": "Start a disabled resource again. The rest of its group keeps running.",

@@ -2,8 +2,8 @@
 
 FILE_COMMENTS = {
     "file-import-header": "Cluster configuration for {nodes}, translated from keepalived.conf by `hbctl config "
-    "import`. Use the same file on every node, and validate it with `hbctl check`. All directives are described in "
-    "docs/reference/ha.cf.md.",
+    "import`. Use the same file on every node, and validate it with `hbctl config check`. All directives are "
+    "described in docs/reference/ha.cf.md.",
     "file-import-deadtime": "keepalived's detection time, from advert_int. The short heartbeat interval lets the "
     "takeover follow promptly. Remove both lines to use the faster standard profile.",
     "file-import-ping": "Add `ping ADDRESS` with a host outside the cluster that is always reachable, usually the "
@@ -47,8 +47,8 @@ COMMAND_OUTPUT = {
     "Move its files out of /etc/ha.d, or write the new ones to a directory.",
     "import-installed": "The configuration is installed on {nodes}. hbcored has not been started.",
     "import-failed": "Nothing was written. Correct these errors in a copy of the file, and import it again.",
-    "import-next": "Review the files in {dir}, copy them to /etc/ha.d on every node, and run `hbctl check` there. "
-    "Then follow docs/guide/keepalived.md: the order in which keepalived stops and hbcored starts matters.",
+    "import-next": "Review the files in {dir}, copy them to /etc/ha.d on every node, and run `hbctl config check` "
+    "there. Then follow docs/guide/keepalived.md: the order in which keepalived stops and hbcored starts matters.",
 }
 
 PROBLEMS = {
@@ -105,7 +105,7 @@ PROBLEMS = {
     "import-sync-member": "{name} is ignored, as in keepalived: it is undefined, or already in a sync group",
     "import-script-group": "the script will run with the groups of user {user}, not with group {group}",
     "import-script-security": "unlike keepalived, hbcored runs a script as root even if another user can replace it: "
-    "run `hbctl check` on every node, which warns about such checks and hooks",
+    "run `hbctl config check` on every node, which warns about such checks and hooks",
     "import-script-unsafe": "keepalived refuses to run a script as root because other users can change {path}, but "
     "hbcored would run it: make that path writable only by root, or give the script another user",
     "import-script-root": "the script will run as root. If {node} has the user keepalived_script, keepalived runs it "
@@ -119,7 +119,8 @@ PROBLEMS = {
     "import-notify-user": "keepalived takes `{user}` for a user name, and this machine has no such user. If it is an "
     "argument, put the whole command in quotes",
     "import-notify-priority": "the script's last argument, the priority, will be {priority} on every node",
-    "import-script-absent": "{path} is not on this machine, so it was not inspected: run `hbctl check` on every node",
+    "import-script-absent": "{path} is not on this machine, so it was not inspected: run `hbctl config check` on "
+    "every node",
     "import-secret": "the command seems to contain a password, and hbcore.yaml is readable by all users: move the "
     "password into a file that the script reads",
     "import-hooks": "hooks give no mutual exclusion: the new owner runs `active` even if the old one has not finished "

@@ -43,13 +43,14 @@ MESSAGES: dict[str, str] = {
     "server first.",
     "lvs-server-exists": "{service} already has real server {server}, with another weight or forwarding method. "
     "Run `hbctl lb restore {server}` if it is drained, or remove it and add it again.",
-    "lvs-file-invalid": "Line {line} of {path} is invalid, so nothing was changed. Run `hbctl check` for details.",
+    "lvs-file-invalid": "Line {line} of {path} is invalid, so nothing was changed. Run `hbctl config check` for "
+    "details.",
     "lvs-service-ambiguous": "{path} has several services: select one of {known} with --service.",
     "lvs-no-service": "{path} has no service {service} (available: {known}).",
-    "help-lb-setup-backend": "Set up a host as a real server for direct routing. This adds the virtual IP to lo and "
-    "suppresses ARP replies for it, now and at every boot. The host needs hbctl, but not hbcored.",
-    "example-lb-setup-backend": "hbctl lb setup-backend 192.168.100.100\nhbctl lb setup-backend 192.168.100.100 --host "
-    "root@web1",
+    "help-lb-setup-real-server": "Set up a host as a real server for direct routing. This adds the virtual IP to lo "
+    "and suppresses ARP replies for it, now and at every boot. The host needs hbctl, but not hbcored.",
+    "example-lb-setup-real-server": "hbctl lb setup-real-server 192.168.100.100\nhbctl lb setup-real-server "
+    "192.168.100.100 --host root@web1",
     "help-lvs-address": "the load balancer's virtual IP",
     "help-lvs-undo": "undo the setup; the ARP settings are restored when the last address is removed",
     "usage-lvs-address": "{value} is not a valid virtual IP: use an address without a netmask, such as "
@@ -66,10 +67,10 @@ MESSAGES: dict[str, str] = {
     "lvs-delete": "delete {path}",
     "lvs-no-systemd": "This machine does not use systemd, so the script will not run at boot: add `sh {path}` to "
     "/etc/rc.local or an equivalent boot script.",
-    "lvs-done": "This machine is now a real server for {ip}. To undo: `hbctl lb setup-backend {ip} --undo`",
+    "lvs-done": "This machine is now a real server for {ip}. To undo: `hbctl lb setup-real-server {ip} --undo`",
     "lvs-undone": "This machine is no longer a real server for {ip}.",
-    "lvs-unfinished": "The setup is incomplete: {reason}. To undo the completed steps: `hbctl lb setup-backend {ip} "
-    "--undo`",
+    "lvs-unfinished": "The setup is incomplete: {reason}. To undo the completed steps: `hbctl lb setup-real-server "
+    "{ip} --undo`",
     "lvs-root-only": "Only root can change this machine's addresses.",
     # The load balancer process
     "director-cannot-start": "{path}: the load balancer cannot start: {reason}",

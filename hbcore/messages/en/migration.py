@@ -79,9 +79,9 @@ REFUSALS = {
     "migration-record-damaged": "{path} is damaged ({error}). Replace it with the same file from another node.",
     "migration-no-address": "{node} has no IP address on its heartbeat interfaces. Give --address for every node.",
     "migration-exports-differ": "{first} and {second} translate the configuration differently ({files}). Install the "
-    "same agents and secrets on both, or compare the results of `hbctl export pacemaker`.",
+    "same agents and secrets on both, or compare the results of `hbctl config export pacemaker`.",
     "migration-arbiter": "Witness {node} has no fence device, which every Pacemaker node needs. Add one with `hbctl "
-    "fence add`, or use `hbctl export pacemaker`, which makes it a quorum device.",
+    "fence add`, or use `hbctl config export pacemaker`, which makes it a quorum device.",
     "migration-unhealthy": "The cluster is not healthy, as seen by {node}: {problem}",
     "migration-config-not-loaded": "The configuration files on {node} differ from what the nodes have loaded. Run "
     "`hbctl system reload` on every node first.",

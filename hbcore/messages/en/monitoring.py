@@ -1,4 +1,4 @@
-"""Messages for external monitoring: `hbctl monitor metrics`, `hbctl health` and `hbctl system install monitoring`."""
+"""Messages for external monitoring: `hbctl metrics`, `hbctl health` and `hbctl system install monitoring`."""
 
 MESSAGES: dict[str, str] = {
     "help-metrics-output": "write the metrics to FILE (*.prom) for node_exporter's textfile collector",

@@ -2,9 +2,8 @@
 
 MESSAGES: dict[str, str] = {
     # Status and events
-    "help-status": "Show the health of the cluster, its groups and nodes. The first line is the verdict: HEALTHY, "
-    "DEGRADED, CRITICAL or UNKNOWN. Alarms and failures follow. The exit code is 0 in any state; scripts can use "
-    "`hbctl health`.",
+    "help-status": "Show what runs where, and what is wrong now. The first line is the verdict: HEALTHY, DEGRADED, "
+    "CRITICAL or UNKNOWN. Alarms and failures follow. The exit code is 0 in any state; scripts can use `hbctl health`.",
     "example-status": "hbctl status\nhbctl status --wide\nhbctl status --watch --host admin@node1",
     "help-wide": "also show every resource, link, check, protection gap and default",
     "help-status-watch": "refresh the status until interrupted",
@@ -16,16 +15,13 @@ MESSAGES: dict[str, str] = {
     "help-events-severity": "show only the events that are at least this severe",
     "help-logs-follow": "keep printing new journal entries",
     "help-limit": "show only the last N events (default 100, or 10 with --follow)",
-    "help-health": "Check the cluster's health, as a Nagios plugin. It prints one line, and exits with 0 (OK), 1 "
-    "(warning), 2 (critical) or 3 (unknown).",
+    "help-health": "Give the verdict of `hbctl status` as an exit code. This is a Nagios plugin: it prints one line, "
+    "and exits with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).",
     "example-health": "hbctl health\nhbctl health --host nagios@node1",
-    "help-monitor-health": "Check the cluster's health, as a Nagios plugin. It prints one line, and exits with 0 "
-    "(OK), 1 (warning), 2 (critical) or 3 (unknown).",
-    "example-monitor-health": "hbctl monitor health",
-    "help-monitor-metrics": "Print, write or serve Prometheus metrics.",
-    "example-monitor-metrics": "hbctl monitor metrics\nhbctl monitor metrics --listen 127.0.0.1:9694",
-    "help-report": "Summarize recent faults and their impact. The report is built from the history of all nodes, with "
-    "passwords masked.",
+    "help-metrics": "Print, write or serve Prometheus metrics.",
+    "example-metrics": "hbctl metrics\nhbctl metrics --listen 127.0.0.1:9694",
+    "help-report": "Summarize past faults and the downtime that they caused. The report is built from the history of "
+    "all nodes, with passwords masked.",
     "example-report": "hbctl report\nhbctl report --since 3d --output incident.txt",
     "help-alert-ack": "Acknowledge alarms. No further alerts are sent for them unless a service stops. They remain in "
     "the status until their cause is fixed.",
@@ -41,21 +37,13 @@ MESSAGES: dict[str, str] = {
     "help-standby": "Move all groups off a node, and keep them off. The node stays in standby, even across reboots, "
     "until `hbctl online`. With a SCOPE, the node stays online and only those groups move.",
     "example-standby": 'hbctl standby node1 --dry-run\nhbctl standby node1 --reason "kernel update"',
-    "help-node-standby": "Move all groups off a node, and keep them off. The node stays in standby, even across "
-    "reboots, until `hbctl online`. With a SCOPE, the node stays online and only those groups move.",
-    "example-node-standby": "hbctl node standby node1",
     "help-standby-for": "only with the SCOPE local, foreign or failback: let the move expire after this time, such as "
     "2h. A standby of the whole node does not expire",
     "help-online": "Bring a node back from standby. Groups with automatic failback then return to it, which briefly "
     "interrupts them.",
     "example-online": "hbctl online node1",
-    "help-node-online": "Bring a node back from standby. Groups with automatic failback then return to it, which "
-    "briefly interrupts them.",
-    "example-node-online": "hbctl node online node1",
     "help-takeover": "Move all groups to one node. They stay pinned there until `hbctl group unpin`.",
     "example-takeover": "hbctl takeover node2\nhbctl takeover node1 local",
-    "help-node-takeover": "Move all groups to one node. They stay pinned there until `hbctl group unpin`.",
-    "example-node-takeover": "hbctl node takeover node2",
     "help-scope": "the groups to move: all (default), local (those that prefer the node), foreign (those that prefer "
     "another node) or failback (those not on their preferred node)",
     "help-compat": "behave like hb_standby: show no progress, and fail if nothing changes",
@@ -81,19 +69,9 @@ MESSAGES: dict[str, str] = {
     "help-undo-id": "the ID that the command has printed; for a configuration change with hbcored, its version",
     "usage-undo-files": "--config and --local apply only to the undo of a configuration change",
     "help-maintenance": "Pause or resume the management of services. In maintenance, services keep running, but the "
-    "cluster does not start, stop, recover or move them, so you can upgrade them in place.",
+    "cluster does not start, stop, recover or move them, so you can upgrade them in place. Without --group or --node, "
+    "it applies to all groups.",
     "example-maintenance": "hbctl maintenance on\nhbctl maintenance on --group web\nhbctl maintenance off",
-    "help-cluster-maintenance": "Pause or resume the management of all groups. Services keep running, but the cluster "
-    "does not start, stop, recover or move them.",
-    "example-cluster-maintenance": "hbctl cluster maintenance on\nhbctl cluster maintenance off",
-    "help-node-maintenance": "Pause or resume the management of a node's groups. They keep running there. To move "
-    "them away instead, use `hbctl standby`.",
-    "example-node-maintenance": "hbctl node maintenance node1 on\nhbctl node maintenance node1 off",
-    "help-group-maintenance": "Pause or resume the management of a group. It keeps running, but the cluster does not "
-    "start, stop, recover or move it.",
-    "example-group-maintenance": "hbctl group maintenance web on\nhbctl group maintenance web off",
-    "help-node-and-mode": "the node (default: the connected node), and on or off",
-    "help-group-and-mode": "the group, and on or off",
     # Groups
     "help-group-list": "List the groups, with their state and node.",
     "example-group-list": "hbctl group list",
@@ -120,9 +98,6 @@ MESSAGES: dict[str, str] = {
     "help-group-cleanup": "Clear a group's failures, so that it is tried again. Run it after you have fixed the "
     "cause. A pin is kept.",
     "example-group-cleanup": "hbctl group cleanup web",
-    "help-group-clear": "Remove a group's pin and clear its failures. This combines `hbctl group unpin` and `hbctl "
-    "group cleanup`.",
-    "example-group-clear": "hbctl group clear web",
     "help-group-ban": "Keep a group off a node (Pacemaker). The ban lasts until `hbctl group unpin`.",
     "example-group-ban": "hbctl group ban web node2",
     "help-banned-node": "the node on which the group must not run",
@@ -156,7 +131,6 @@ MESSAGES: dict[str, str] = {
     "example-agent-show": "hbctl agent show ocf:heartbeat:Filesystem",
     "help-agent-name": "ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT, or a script's name",
     # Errors and progress
-    "usage-name-and-mode": "expected a name and on or off, as in `hbctl group maintenance web on`",
     "usage-output-or-listen": "use --output or --listen, not both",
     "usage-bad-value": "{value} is not allowed",
     "agents-no-match": "No agent's name contains {pattern}.",

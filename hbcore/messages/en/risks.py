@@ -32,8 +32,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-paused-vm": "shut a virtual machine down instead of pausing it. Fence devices remove this risk for "
     "exclusive groups; physical machines do not have it",
     "risk-fix-no-guard": "remove `guard: off` from hbcore.yaml, or load nftables with `modprobe nf_tables`",
-    "risk-fix-stale-data": "run `hbctl check` on both nodes and add the lines that it prints to DRBD's configuration. "
-    "Remove any `stale_data: allow` from hbcore.yaml",
+    "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
+    "configuration. Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
     "risk-fix-no-status": "give the script a status action, then run `hbctl resource set RESOURCE --has-status true`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
@@ -66,8 +66,9 @@ MESSAGES: dict[str, str] = {
     "risk-not-accepted": "{risk} is not accepted",
     "risk-pacemaker": "Acceptances are stored in hbcore.yaml, which a Pacemaker cluster does not have.",
     # hbctl risk
-    "help-risk": "Show and accept gaps in the protection of the cluster.",
-    "help-risk-list": "List the risks, each with its explanation and fix.",
+    "help-risk": "Show and accept what the cluster is not protected against.",
+    "help-risk-list": "List the failures that the cluster is not protected against. Each risk has an explanation and "
+    "a fix.",
     "example-risk-list": "hbctl risk list",
     "help-risk-accept": "Accept risks, so that they are no longer highlighted. This requires --reason. It never hides "
     "an alarm, changes the health or enables a failover. A risk is open again when it affects another node or group.",

@@ -47,7 +47,7 @@ MESSAGES: dict[str, str] = {
     "start-step": "Start hbcored on {node}",
     "start-step-enable": "Enable hbcored at boot on {node}",
     "start-done": "hbcored is running on {node}.",
-    "start-invalid": "hbcored cannot start on {node}: {error}. Run `hbctl check` there to list all problems.",
+    "start-invalid": "hbcored cannot start on {node}: {error}. Run `hbctl config check` there to list all problems.",
     "start-no-systemd": "{node} does not run systemd. Start `hbcored` there with its own init system.",
     "start-no-unit": "hbcored.service is not installed on {node}. Run `hbctl system install service` there.",
     "restart-step": "Reload hbcored on {node}",
@@ -110,8 +110,8 @@ MESSAGES: dict[str, str] = {
     "service-pacemaker-next": "next: systemctl enable --now hbtui-pacemaker",
     "service-next": "next: create a cluster with `hbctl cluster setup NODE...`, or start a configured node with `hbctl "
     "cluster start --enable`",
-    "firewall-config-error": "{location}: {error} (fix this, then run `hbctl system firewall` again; `hbctl check "
-    "{path}` lists all problems)",
+    "firewall-config-error": "{location}: {error} (fix this, then run `hbctl system firewall` again; `hbctl config "
+    "check {path}` lists all problems)",
     "firewall-nftables": "nftables; add the rules to /etc/nftables.conf to make them persistent",
     "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save (Debian's "
     "iptables-persistent)",
@@ -131,9 +131,9 @@ MESSAGES: dict[str, str] = {
     "hbctl). NO_COLOR: disable colors. HBCORE_LANG: zh or en, overriding the locale.",
     "man-hbcored": "hbcored runs on each cluster node and handles heartbeats, failover, virtual IPs and resource "
     "scripts. It reads ha.cf, authkeys and haresources in heartbeat's format, and additional settings from "
-    "hbcore.yaml; see hbcore-ha.cf(5). It starts only if hbctl check finds no errors, and runs in the foreground.\n\n"
-    "It consists of two processes: a small one that sends heartbeats, and its child, which makes decisions and runs "
-    "resources. If either dies, the other restarts it, and running resources are adopted.",
+    "hbcore.yaml; see hbcore-ha.cf(5). It starts only if hbctl config check finds no errors, and runs in the "
+    "foreground.\n\nIt consists of two processes: a small one that sends heartbeats, and its child, which makes "
+    "decisions and runs resources. If either dies, the other restarts it, and running resources are adopted.",
     "man-signals": "SIGTERM, SIGINT: release all groups to other nodes, stop the respawn programs, and exit.\n\n"
     "SIGHUP: reload authkeys. Changes to ha.cf, haresources or hbcore.yaml are reported, and take effect at the next "
     "start.\n\n"
@@ -152,12 +152,12 @@ MESSAGES: dict[str, str] = {
     "error), or could not release all resources.",
     "man-ha-cf-about": "cluster configuration file of hbcored",
     "man-ha-cf": "hbcored reads heartbeat's /etc/ha.d/ha.cf. This page describes how each directive is handled. "
-    "Unsupported directives that would be dangerous to ignore are rejected; hbctl check shows their location and what "
-    "to use instead.\n\nA # starts a comment anywhere in a line. Values are separated by spaces or commas (for mcast, "
-    "ucast and respawn, by spaces only). Times are in seconds unless directly followed by ms or us. Node names are "
-    "converted to lower case and must match uname -n.\n\nOmitted settings take their defaults from the profile "
-    "(standard: keepalive 100 ms, deadtime 500 ms), not from heartbeat. hbctl check and hbctl status show the "
-    "defaults in use.",
+    "Unsupported directives that would be dangerous to ignore are rejected; hbctl config check shows their location "
+    "and what to use instead.\n\nA # starts a comment anywhere in a line. Values are separated by spaces or commas "
+    "(for mcast, ucast and respawn, by spaces only). Times are in seconds unless directly followed by ms or us. Node "
+    "names are converted to lower case and must match uname -n.\n\nOmitted settings take their defaults from the "
+    "profile (standard: keepalive 100 ms, deadtime 500 ms), not from heartbeat. hbctl config check and hbctl status "
+    "show the defaults in use.",
     "man-cf-auto_failback": "on or off: whether a group fails back to its preferred node automatically; legacy is "
     "treated as on",
     "man-cf-autojoin": "none; any and other are rejected",

@@ -78,7 +78,7 @@ DRILL = {
     "drill-drbd-untested": "DRBD is assumed to have the recommended configuration: verifying that requires root on a "
     "node that has the replicas.",
     "drill-drbd-unprotected": "Simulated with DRBD's default policy on both nodes (protection gap H8), because its "
-    "configuration on this node cannot rule out stale data: `hbctl check` prints the lines to add.",
+    "configuration on this node cannot rule out stale data: `hbctl config check` prints the lines to add.",
     "drill-drbd-link": "DRBD is simulated with its default timeouts, a link of its own and a resync of a few seconds. "
     "Losing an acknowledged write fails the drill, unless the group has `stale_data: allow`.",
     "drill-stale-data": "H8: `stale_data: allow` let stale DRBD data be promoted. Times that acknowledged writes were "
@@ -88,8 +88,8 @@ DRILL = {
     "drill-one-network": "Virtual IPs on {others} are simulated on {service} and share its faults.",
     "drill-ping-node-assumed": "The ping node is assumed to be on the network of {groups}; the configuration does not "
     "confirm this.",
-    "drill-would-not-start": "hbcored would not start on this node: {first} (`hbctl check {path}` lists all errors). "
-    "Simulated anyway.",
+    "drill-would-not-start": "hbcored would not start on this node: {first} (`hbctl config check {path}` lists all "
+    "errors). Simulated anyway.",
     "drill-worker-killed": "a simulation process was killed, possibly out of memory: check the kernel log, and retry "
     "on one CPU (`taskset -c 0 hbctl simulate drill ...`)",
     "drill-summary": Plural(
@@ -124,7 +124,7 @@ DRILL = {
     "drill-seed": "Seed {seed}, faults: {count}. Trace (seconds, node, event):",
     "drill-other-release": "The node's configuration cannot be read by this release of hbctl ({error}). Run the "
     "command on the node.",
-    "drill-config-error": "{location}: {error} (fix this and try again; `hbctl check {path}` lists all errors)",
+    "drill-config-error": "{location}: {error} (fix this and try again; `hbctl config check {path}` lists all errors)",
     "drill-no-group": "{location}: {error} (then try again)",
 }
 

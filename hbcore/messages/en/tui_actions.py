@@ -33,7 +33,7 @@ MESSAGES: dict[str, str] = {
     "tui-blocked-running": "{group} is already running.",
     "tui-blocked-stopped": "{group} is already stopped.",
     "tui-blocked-not-running": "{group} is not running.",
-    "tui-blocked-not-displaced": "{group} is neither pinned nor displaced.",
+    "tui-blocked-not-pinned": "{group} is not pinned.",
     "tui-blocked-not-promotable": "{group} is not promotable.",
     "tui-blocked-no-single-node": "{group} does not run on exactly one node.",
     "tui-blocked-not-online": "{node} is not online.",

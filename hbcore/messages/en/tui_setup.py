@@ -74,7 +74,8 @@ MESSAGES: dict[str, str] = {
     "tui-import-translated": "Read the differences before you go on. Nothing has been written yet.",
     "tui-import-destination": "Where should the new configuration go? hbcored is not started, and keepalived keeps "
     "its addresses.",
-    "tui-import-written": "The files are in {dir}. Copy them to /etc/ha.d on every node, and run `hbctl check` there.",
+    "tui-import-written": "The files are in {dir}. Copy them to /etc/ha.d on every node, and run `hbctl config check` "
+    "there.",
     "tui-import-guide": "Read docs/guide/keepalived.md first. It also explains how to roll back, and that stopping "
     "keepalived runs its notify scripts.",
     "tui-import-outage": "With virtual servers, or addresses on several nodes, plan a short outage: stop keepalived "

@@ -145,12 +145,12 @@ def test_standby_online_takeover_and_a_lasting_move(admin: RemoteAdmin) -> None:
 
 def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
     c = admin.cluster
-    admin.change("group maintenance web on")
+    admin.change("maintenance on --group web")
     assert c.run("node1", "/etc/ha.d/resource.d/httpd", "stop").code == 0
     assert group_status(c, "node2")["state"] == "maintenance" and web_pids(c, "node2") == []
     assert c.run("node1", "/etc/ha.d/resource.d/httpd", "start").code == 0
     upgraded = web_pids(c)
-    admin.change("group maintenance web off")
+    admin.change("maintenance off --group web")
     assert web_pids(c) == upgraded
     admin.change("resource restart httpd")
     c.wait_served(by="node1")

@@ -104,7 +104,7 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
 def import_and_install(c: Cluster) -> None:
     """Import both files on node1, copy the result to node2, and check it on both nodes."""
     sources = ("lb1=/var/log/keepalived.conf", "lb2=/var/log/node2.conf")
-    result = c.hbctl("node1", "import", "keepalived", *sources, "--output", "/etc/ha.d")
+    result = c.hbctl("node1", "config", "import", "keepalived", *sources, "--output", "/etc/ha.d")
     assert result.code == 0, result
     for path in c.directory("node1", "config").iterdir():
         if path.is_file():
@@ -112,7 +112,7 @@ def import_and_install(c: Cluster) -> None:
             copy.write_bytes(path.read_bytes())
             copy.chmod(path.stat().st_mode)
     for node in ("node1", "node2"):
-        assert (result := c.hbctl(node, "check")).code == 0, result
+        assert (result := c.hbctl(node, "config", "check")).code == 0, result
 
 
 def test_live_migration_and_rollback_have_one_owner_and_a_short_outage(c: Cluster) -> None:

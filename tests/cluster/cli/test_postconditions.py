@@ -78,7 +78,7 @@ def test_repeated_commands_succeed_on_any_node_and_change_nothing(c: Cluster) ->
     c.run("node1", "touch", "/run/broken")
     assert c.hbctl("node2", "group", "move", GROUP, "node1").code == 1
     c.run("node1", "rm", "/run/broken")
-    assert is_changed("node2", "group", "clear", GROUP) and runs_database(c, "node1")
+    assert is_changed("node2", "group", "cleanup", GROUP) and runs_database(c, "node1")
     until(lambda: c.status("node2")["nodes"][0]["unreachable"] is None, 30)
     after = last_event_id(c, "node2")
     for words in (("online", "node1"), ("group", "unpin", GROUP), ("group", "cleanup", GROUP), ("maintenance", "off")):
@@ -94,9 +94,9 @@ def test_group_add_fails_if_the_group_does_not_start(c: Cluster) -> None:
 
 def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) -> None:
     c.power_off("node1")
-    until(lambda: c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0)
+    until(lambda: c.hbctl("node2", "fence", "confirm", "node1").code == 0)
     assert runs_database(c, "node2")
-    assert c.hbctl("node2", "restart").code == 0
+    assert c.hbctl("node2", "system", "reload").code == 0
     until(lambda: "declared-off" in [reason["code"] for reason in c.status("node2")["nodes"][0]["reasons"]], 15)
     assert c.hbctl("node2", "group", "add", "192.168.100.101").code == 0
     assert c.run("node2", "ip", "-o", "addr", "show", "to", "192.168.100.101").out

@@ -51,16 +51,16 @@ def owner(c: Cluster, node: str) -> str | None:
 
 def stop(c: Cluster, node: str, *options: str, code: int = 0) -> Any:
     """Stop hbcored and return what the command reports about the group."""
-    result = c.hbctl(node, "stop", "--json", *options)
+    result = c.hbctl(node, "cluster", "stop", "--json", *options)
     assert result.code == code, result
     until(lambda: not c.pids(node, "hbcore"))
     return json.loads(result.out)["groups"][VIP]
 
 
 def assert_refused(c: Cluster, node: str, reason: str) -> None:
-    result = c.hbctl(node, "stop", "--json")
+    result = c.hbctl(node, "cluster", "stop", "--json")
     assert result.code == 1 and json.loads(result.out)["error"]["code"] == "stop-refused", result
-    preview = c.hbctl(node, "stop", "--dry-run", "--json")
+    preview = c.hbctl(node, "cluster", "stop", "--dry-run", "--json")
     assert preview.code == 1 and reason in json.dumps(json.loads(preview.out)["error"]["text_ref"]), preview
     assert owner(c, node) is not None
 
@@ -77,7 +77,7 @@ def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, 
 
 def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
     with running_cluster(THREE) as c:
-        preview = json.loads(c.hbctl("node1", "stop", "--dry-run", "--json").out)
+        preview = json.loads(c.hbctl("node1", "cluster", "stop", "--dry-run", "--json").out)
         assert [(effect["subject"], effect["to"]) for effect in preview["effects"] if effect["kind"] == "move"] == [
             (VIP, "node2")
         ]

@@ -128,7 +128,7 @@ def test_commands_for_one_host_work_over_ssh() -> None:
         assert run_on_node2("simulate", "drill", "--seeds", "1")["runs"] == 1
         assert "225.100.0.1" in run_on_node2("system", "firewall")["nftables"][0]
         assert run_on_node2("replay")["node"] == "node2"
-        assert run_on_node2("lb", "setup-backend", "192.168.100.200")["added"] == ["192.168.100.200/32"]
+        assert run_on_node2("lb", "setup-real-server", "192.168.100.200")["added"] == ["192.168.100.200/32"]
         assert "192.168.100.200" in c.run("node2", "ip", "address", "show", "lo").out
         new_pid = run_on_node2("system", "reload")["new_pid"]
         assert c.run("node2", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(new_pid)

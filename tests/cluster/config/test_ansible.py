@@ -50,7 +50,7 @@ def prepare_control_node(c: Cluster) -> Path:
     assert c.run("node2", "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{DIR}/id").code == 0
     result = c.run("node1", "sh", "-ec", START_SSHD, stdin=(directory / "id.pub").read_text())
     assert result.code == 0, result
-    assert c.hbctl("node2", "config", "export", f"{DIR}/ha.d").code == 0
+    assert c.hbctl("node2", "config", "save", f"{DIR}/ha.d").code == 0
     return directory
 
 

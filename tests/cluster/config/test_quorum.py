@@ -53,5 +53,5 @@ def test_one_of_two_nodes_accepts_a_change_once_its_peer_is_confirmed_off() -> N
         start(c, NODES[:2])
         power_off(c, "node2")
         assert_refused(c, "change-peer-unknown", "add", ADDRESS)
-        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off").code == 0)
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node2").code == 0)
         assert c.hbctl("node1", "group", "add", ADDRESS).code == 0

@@ -143,7 +143,7 @@ def test_group_that_failed_to_start_can_be_deleted(c: Cluster) -> None:
 def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> None:
     c.power_off("node2")
     until(lambda: c.status("node1")["nodes"][1]["state"] == "offline")
-    assert c.hbctl("node1", "fence", HOST["node2"], "--confirm-off").code == 0
+    assert c.hbctl("node1", "fence", "confirm", HOST["node2"]).code == 0
     result = c.hbctl("node1", "group", "add", SECOND)
     assert result.code == 0 and f"{HOST['node2']} is down" in result.out, result
     until(lambda: _owner(c, "node1", SECOND) == HOST["node1"])

@@ -111,12 +111,14 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
     added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--no-exclusive")
     assert added.code == 1 and "-p****: denied" in added.err, added
     outputs = {"group add": added.out + added.err}
-    commands = ("status --json", "events --json", "report", "output leaky", "output vault", "metrics")
+    commands = ("status --json", "events --json", "report", "resource logs leaky", "resource logs vault", "metrics")
     for command in (*commands, "config history", "config show 3", "config diff 3"):
         result = c.hbctl(SERVER1, *command.split())
         assert result.out, result
         outputs[command] = result.out + result.err
-    assert all("-p****" in outputs[command] for command in ("events --json", "output leaky", "output vault"))
+    assert all(
+        "-p****" in outputs[command] for command in ("events --json", "resource logs leaky", "resource logs vault")
+    )
     assert "check-****" in outputs["status --json"] and "hook-****" in outputs["events --json"]
     for node in NODES:
         outputs[f"API of {node}"] = json.dumps([c.status(node), c.call_api(node, "events", 10)])
@@ -170,11 +172,11 @@ def test_reload_never_abandons_a_group_whose_secret_is_unusable(c: Cluster) -> N
     (path,) = _find_secret_files(c, SERVER1, PASSWORD)
     before = len(_list_calls(c, SERVER1))
     path.write_text("")
-    refused = c.hbctl(SERVER1, "restart")
+    refused = c.hbctl(SERVER1, "system", "reload")
     assert refused.code == 1 and path.name in refused.err, refused
     path.chmod(0o644)
     path.write_text(f"{PASSWORD}\n")
-    assert c.hbctl(SERVER1, "restart").code == 0
+    assert c.hbctl(SERVER1, "system", "reload").code == 0
     until(lambda: _runs_on_preferred_node(c))
     path.chmod(0o600)
     assert set(_list_calls(c, SERVER1)[before:]) == {f"monitor|{OPTIONS}|{PASSWORD}"}
@@ -197,12 +199,12 @@ def test_secret_is_fetched_only_with_the_tunnel_key(c: Cluster) -> None:
     (path,) = _find_secret_files(c, SERVER2, PASSWORD)
     key_path = c.directory(SERVER2, "config") / "tunnel.key"
     hidden_key = key_path.rename(key_path.with_name("hidden"))
-    assert c.hbctl(SERVER2, "restart").code == 0
+    assert c.hbctl(SERVER2, "system", "reload").code == 0
     path.unlink()
     time.sleep(2 * POLL_INTERVAL_S + 1)
     assert not path.exists()
     hidden_key.rename(key_path)
-    assert c.hbctl(SERVER2, "restart").code == 0
+    assert c.hbctl(SERVER2, "system", "reload").code == 0
     until(path.exists, 30)
 
 

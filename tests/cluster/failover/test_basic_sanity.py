@@ -1,8 +1,8 @@
 """Heartbeat's BasicSanityCheck: one real node with a configured peer that never appears.
 
 docs/reference/heartbeat-cases.md lists the individual checks. The original configuration is used as far as it is
-supported. `hbctl check` must reject the rest line by line: ping nodes that are this host, the `stonith_host` line, and
-an address that is its subnet's broadcast address.
+supported. `hbctl config check` must reject the rest line by line: ping nodes that are this host, the `stonith_host`
+line, and an address that is its subnet's broadcast address.
 """
 
 from __future__ import annotations
@@ -219,7 +219,7 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     # Configuration: each unsupported line is rejected, and no other.
     lab.write("/etc/ha.d/ha.cf", ORIGINAL_HA_CF)
     lab.write("/etc/ha.d/haresources", f"{DUMMY} IPaddr::10.253.252.251/30\n")
-    result = lab.hbctl("check", "/etc/ha.d")
+    result = lab.hbctl("config", "check", "/etc/ha.d")
     rejected = [line for line in result.out.splitlines() if ": warning: " not in line and ": note: " not in line]
     assert result.code == 1 and [line.split(":")[:2] for line in rejected] == REJECTED_LINES, result.out
     for name, text in lab.files.items():
@@ -255,7 +255,7 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     until(lambda: lab.events()[-2:] == ["authkeys-reloaded", "config-files-changed"])
     assert hbcored_pids(c) == first and cl_status("hbparameter", "-p", "keepalive") == (0, "10ms")
     with assert_address_kept(c):
-        assert lab.hbctl("restart").code == 0
+        assert lab.hbctl("system", "reload").code == 0
         until(lambda: "daemon-reloaded" in lab.events())
     until(lambda: [len(pids) for pids in hbcored_pids(c)] == [1, 1])  # the old pulse exits last
     second = hbcored_pids(c)

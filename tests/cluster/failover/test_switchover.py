@@ -77,7 +77,7 @@ def test_pin_is_shown_on_both_nodes_until_cleared(c: Cluster) -> None:
         assert override["group"] == GROUP and override["node"] == HOST["node2"] and override["kind"] == "pin"
         assert override["reason"] == "new kernel" and override["expires"] is None
     assert "why-pinned" in placement_reasons(c, "node2")
-    switch_over(c, ("group", "clear", GROUP), "node2", "node1")
+    switch_over(c, ("group", "unpin", GROUP), "node2", "node1")
     until(lambda: [overrides(c, node) for node in HOST] == [[], []])
 
 
@@ -123,7 +123,7 @@ def test_impossible_commands_are_refused_with_a_reason(c: Cluster) -> None:
     for args, message in (
         (("standby", "node9"), "unknown node node9"),
         (("group", "move", "nonsense", HOST["node2"]), "unknown group nonsense"),
-        (("fence", HOST["node2"], "--confirm-off"), "is not off: it is sending heartbeats"),
+        (("fence", "confirm", HOST["node2"]), "is not off: it is sending heartbeats"),
     ):
         result = c.hbctl("node1", *args)
         assert result.code == 1 and message in (result.out + result.err).lower(), result

@@ -101,7 +101,7 @@ def test_restarting_and_stopping_the_clone_does_not_affect_the_service(c: Cluste
     until(lambda: not c.pids(CLONE, "hbcore"))
     start_as_node1(c, CLONE)
     until(partial(refusal_alarm, c), 20)
-    assert c.hbctl(CLONE, "restart").code == 0
+    assert c.hbctl(CLONE, "system", "reload").code == 0
     until(partial(refusal_alarm, c), 20)
     c.kill(CLONE, "pulse", "TERM")
     until(lambda: not c.pids(CLONE, "hbcore"))

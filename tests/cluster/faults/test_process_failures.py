@@ -302,7 +302,7 @@ def test_slowly_starting_daemon_is_not_killed(c: Cluster) -> None:
 def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
     """The signal goes to pulse only, or to all processes, as it does from systemd or a terminal."""
     with assert_no_split_brain(c):
-        result = c.hbctl("node1", "stop")
+        result = c.hbctl("node1", "cluster", "stop")
         assert result.code == 0 and "hbcored stopped" in result.out and not c.pids("node1", "hbcore"), result
         c.wait_served(by="node2")
         start_hbcored(c, "node1")
@@ -381,8 +381,8 @@ def test_unmanaged_address_on_the_same_interface_survives_switchovers(c: Cluster
     assert c.run("node1", "ip", "addr", "add", f"{other}/24", "dev", "eth0").code == 0
     assert c.run("node1", "sh", "-c", "echo 0 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries").code == 0
     with assert_no_split_brain(c):
-        for command in ("takeover", "clear"):
-            args = ("takeover",) if command == "takeover" else ("group", "clear", GROUP)
+        for command in ("takeover", "unpin"):
+            args = ("takeover",) if command == "takeover" else ("group", "unpin", GROUP)
             assert c.hbctl("node2", *args, "--wait").code == 0
             c.wait_served(by="node2" if command == "takeover" else "node1")
             addresses = c.run("node1", "ip", "-o", "addr", "show", "eth0").out

@@ -88,18 +88,18 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_whatif_predicts_the_failover_that_manual_fencing_causes() -> None:
+def test_simulation_predicts_the_failover_that_manual_fencing_causes() -> None:
     nodes = ("node1", "node2", "node3")
     with Cluster(nodes=nodes) as c:
         start_with_fencing(c, nodes)
-        forecast = c.hbctl("node2", "whatif", "node1")
+        forecast = c.hbctl("node2", "simulate", "node-loss", "node1")
         assert (
             forecast.code == 0 and "node1 -> node2" in forecast.out and "quorum is kept: 2 of 3 votes" in forecast.out
         )
-        refused = c.hbctl("node2", "fence", "node3", "--yes")
+        refused = c.hbctl("node2", "node", "fence", "node3", "--yes")
         assert refused.code == 1 and "node3 has no fence device" in refused.err
         with assert_no_split_brain(c):
-            result = c.hbctl("node2", "fence", "node1", "--yes", "--wait")
+            result = c.hbctl("node2", "node", "fence", "node1", "--yes", "--wait")
             assert result.code == 0 and "done in" in result.out
             c.wait_served(by="node2")
 
@@ -112,7 +112,7 @@ def test_failed_fencing_raises_an_alarm_and_waits_for_confirm_off() -> None:
         until(lambda: "alarm-fence-failed" in alarms(c, "node2"))
         assert c.status("node2")["fence_devices"][0]["error"]
         c.power_off("node1")
-        until(lambda: c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0)
+        until(lambda: c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0)
         c.wait_served(by="node2")
 
 
@@ -149,7 +149,7 @@ def test_fenced_database_loses_no_rows_and_its_disk_is_never_mounted_twice(round
                 elapsed = time.monotonic() - started_at
                 c.heal()
                 c.power_on("node1")
-                c.hbctl("node2", "group", "clear", "192.168.100.100", "--no-wait")  # resets failback damping
+                c.hbctl("node2", "group", "cleanup", "192.168.100.100", "--no-wait")  # resets failback damping
                 until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
                 print(f"{number} {name}: on node2 after {elapsed:.1f} s")
                 time.sleep(1)

@@ -41,7 +41,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def server_states(pair: Cluster) -> dict[str, dict[str, str]]:
     """Return each real server's state, by node and server address. Nothing is returned while node2 reloads."""
-    result = pair.hbctl("node2", "lvs", "status", "--json")
+    result = pair.hbctl("node2", "lb", "status", "--json")
     directors = json.loads(result.out) if result.code == 0 else []
     return {
         director["node"]: {
@@ -58,7 +58,7 @@ def wait_states(pair: Cluster, state1: str, state2: str) -> None:
 
 def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
     wait_states(pair, "up", "up")
-    result = pair.hbctl("node1", "lvs", "drain", "10.9.0.1")
+    result = pair.hbctl("node1", "lb", "drain", "10.9.0.1")
     assert result.code == 0 and f"real={SERVER1} gate 0  # drained, weight was 5" in result.out, result
     assert server_states(pair) == {node: {SERVER1: "drained", SERVER2: "up"} for node in HOST.values()}, (
         "applied before hbctl exits"
@@ -69,10 +69,10 @@ def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
     metrics = [line.partition("server=")[2] for line in metrics if SERVER1 in line]
     labels = f'"{SERVER1}",service="192.168.100.101:80"}}'
     assert metrics == [f"{labels} 1.0", f"{labels} 0.0"], "a drained server must be healthy and have weight 0"
-    assert pair.hbctl("node2", "lvs", "restore", "10.9.0.1").code == 0
+    assert pair.hbctl("node2", "lb", "restore", "10.9.0.1").code == 0
     wait_states(pair, "up", "up")
     assert {(pair.directory(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
-    result = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
+    result = pair.hbctl("node2", "lb", "drain", "10.9.0.7")
     assert result.code == 1 and "available: 10.9.0.1, 10.9.0.2" in result.err, result
 
 

@@ -1,4 +1,4 @@
-"""`hbctl lb setup-backend`: with the virtual IP on lo, a host serves direct routing without announcing the address.
+"""`hbctl lb setup-real-server`: with the virtual IP on lo, a host serves direct routing without announcing the address.
 
 This includes real servers that are also cluster nodes and sometimes own the address. Judged by the ARP and Neighbor
 Discovery replies that other hosts receive.
@@ -81,7 +81,7 @@ def sh(c: Cluster, node: str, script: str) -> str:
 
 
 def real_server(c: Cluster, node: str, *args: str) -> str:
-    result = c.hbctl(node, "lvs", "real-server", *args)
+    result = c.hbctl(node, "lb", "setup-real-server", *args)
     assert result.code == 0, result
     return result.out
 
@@ -163,12 +163,12 @@ def test_undo_restores_arp_sysctls_with_the_last_ipv4_address(lab: Cluster) -> N
 
 def test_real_server_prompts_on_a_terminal_and_rejects_invalid_addresses(lab: Cluster) -> None:
     before = host_state(lab)
-    line = f"{sys.executable} -m hbcore.cli.hbctl lvs real-server {VIP}"
+    line = f"{sys.executable} -m hbcore.cli.hbctl lb setup-real-server {VIP}"
     declined = lab.run("node1", "script", "-qec", line, "/dev/null", stdin="n\n")
     assert declined.code == 1 and "No changes were made" in declined.out and SCRIPT_PATH in declined.out, declined
-    own = lab.hbctl("node1", "lvs", "real-server", "192.168.100.1")
+    own = lab.hbctl("node1", "lb", "setup-real-server", "192.168.100.1")
     assert own.code == 1 and "own address on eth0" in own.err
-    assert lab.hbctl("node1", "lvs", "real-server", f"{VIP}/24").code == 2
+    assert lab.hbctl("node1", "lb", "setup-real-server", f"{VIP}/24").code == 2
     assert host_state(lab) == before
 
 
@@ -178,7 +178,7 @@ def test_real_server_prompts_on_a_terminal_and_rejects_invalid_addresses(lab: Cl
 def test_real_server_setup_installs_a_systemd_unit_for_boot(tmp_path: Path) -> None:
     unit = "lvs-real-server.service"
     with UmlCluster(("one",), tmp_path, VIP, systemd=True) as machines:
-        output = machines.run("one", f"python -m hbcore.cli.hbctl lvs real-server {VIP}")
+        output = machines.run("one", f"python -m hbcore.cli.hbctl lb setup-real-server {VIP}")
         assert unit in output and "rc.local" not in output
         assert machines.run("one", f"systemctl is-enabled {unit}").strip() == "enabled"
         assert unit not in machines.run("one", f"systemd-analyze verify {unit}"), (
@@ -187,7 +187,7 @@ def test_real_server_setup_installs_a_systemd_unit_for_boot(tmp_path: Path) -> N
         reset = f"ip addr del {VIP}/32 dev lo; echo 0 >{CONF}/arp_ignore; echo 0 >{CONF}/arp_announce"
         restored = machines.run("one", f"{reset}; systemctl start {unit}; ip -o addr show lo; cat {CONF}/arp_ignore")
         assert f" {VIP}/32 " in restored and restored.endswith("1\n"), restored
-        machines.run("one", f"python -m hbcore.cli.hbctl lvs real-server {VIP} --undo")
+        machines.run("one", f"python -m hbcore.cli.hbctl lb setup-real-server {VIP} --undo")
         assert "not-found" in machines.run(
             "one", f"systemctl daemon-reload; systemctl is-enabled {unit} || echo not-found"
         )
@@ -272,7 +272,7 @@ def test_foreign_real_server_that_answers_arp_is_reported_with_the_fix(both: tup
     code = "vip-conflict-director" if director else "vip-conflict"
     c.set_foreign_host(True)
     text = wait_event(c, "node1", code, after)["text"]
-    assert FOREIGN_MAC in text and (f"hbctl lb setup-backend {ip}" in text) is director
+    assert FOREIGN_MAC in text and (f"hbctl lb setup-real-server {ip}" in text) is director
     assert FOREIGN_MAC in until(lambda: alarms(c, "node1").get(code))
     c.set_foreign_host(False)
     until(lambda: code not in alarms(c, "node1"), 30)
@@ -284,10 +284,10 @@ def test_node_that_answers_arp_from_lo_is_reported_and_the_group_stays(both: tup
     real_server(c, "node2", ip, "--undo")
     after = last_event_id(c, "node1")
     sh(c, "node2", f"ip addr add {ip}/32 dev lo")
-    assert f"`hbctl lb setup-backend {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
-    assert f"`hbctl lb setup-backend {ip}`" in c.hbctl("node2", "check").out
+    assert f"`hbctl lb setup-real-server {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
+    assert f"`hbctl lb setup-real-server {ip}`" in c.hbctl("node2", "config", "check").out
     real_server(c, "node2", ip)
-    assert f"`hbctl lb setup-backend {ip}`" not in c.hbctl("node2", "check").out
+    assert f"`hbctl lb setup-real-server {ip}`" not in c.hbctl("node2", "config", "check").out
     until(lambda: "vip-conflict-director" not in alarms(c, "node1"), 30)
     assert "group-stopped" not in event_codes(c, "node1", after), (
         "moving the load balancer would not resolve the conflict"

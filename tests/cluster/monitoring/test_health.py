@@ -84,7 +84,7 @@ def test_read_only_disk_is_reported_everywhere_and_full_disks_still_vote(c: Clus
         assert c.run(node, "sh", "-c", f"cat /dev/zero >{STATE}/fill; ! echo x >{STATE}/more").code == 0
     c.power_off("node1")
     until(lambda: "alarm-lost-node-quorum" in alarms(c, "node2"))
-    assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0
+    assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0
     until(lambda: (group_status(c, "node2")["node"], group_status(c, "node2")["state"]) == ("node2", "started"), 60)
 
 

@@ -1,4 +1,4 @@
-"""`hbctl monitor metrics` and `hbctl health` on nodes, and the Grafana dashboard's queries on a real Prometheus."""
+"""`hbctl metrics` and `hbctl health` on nodes, and the Grafana dashboard's queries on a real Prometheus."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_metrics_and_health_reflect_a_takeover() -> None:
             r'^hbcore_alarm\{.*severity="critical",subject="node1\.xiaofei\.com".*\} 1\.0$', metrics, re.M
         ), metrics
 
-        assert c.hbctl("node2", "stop", "--force").code == 0
+        assert c.hbctl("node2", "cluster", "stop", "--force").code == 0
         after_stop = c.hbctl("node2", "metrics")
         assert after_stop.code == 0 and "\nhbcore_up 0.0\n" in after_stop.out and "hbcore_group" not in after_stop.out
 

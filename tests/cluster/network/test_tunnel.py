@@ -68,7 +68,7 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         until(lambda: "daemon-started" in _codes(c, "node1", "node2"))
         c.hbctl("node1", "standby", "--wait")
         until(lambda: _codes(c, "node2", "node1") == _codes(c, "node1", "node1"))
-        output = c.hbctl("node2", "output", "httpd").out
+        output = c.hbctl("node2", "resource", "logs", "httpd").out
         assert re.search(r"stop of httpd on node1\S+ ok", output) and re.search(r"start of httpd on node2", output)
 
         assert until(lambda: _try_peer_command(c)) == ("viewer", "role-too-low"), "node2 has only authkeys"

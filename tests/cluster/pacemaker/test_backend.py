@@ -86,7 +86,7 @@ def test_move_creates_a_lasting_pin_that_clear_removes(c: Cluster) -> None:
     other = next(node for node in NODES if node != target)
     assert c.hbctl("node1", "group", "move", "website", other, "--for", "2h", "--yes").code == 0
     assert [override["expires"] is not None for override in status(c)["location_overrides"]] == [True]
-    assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
+    assert c.hbctl("node1", "group", "unpin", "website", "--yes", "--wait").code == 0
     assert status(c)["location_overrides"] == []
 
 
@@ -115,8 +115,8 @@ def test_repeated_commands_succeed_and_leave_the_configuration_alone(c: Cluster)
         ("group", "unpin", "website"),
         ("group", "stop", "website"),
         ("group", "start", "website"),
-        ("group", "maintenance", "website", "on"),
-        ("group", "maintenance", "website", "off"),
+        ("maintenance", "on", "--group", "website"),
+        ("maintenance", "off", "--group", "website"),
     ):
         changed, epoch = run(*words)
         assert changed and run(*words) == (False, epoch), words
@@ -141,7 +141,7 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
     assert "Specify the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
     assert c.hbctl("node1", "group", "ban", "website", owner, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", owner)
-    assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
+    assert c.hbctl("node1", "group", "unpin", "website", "--yes", "--wait").code == 0
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
     assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
     assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
@@ -150,12 +150,12 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
 
 
-def test_whatif_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
+def test_simulation_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
     before = website_owner(c)
-    forecast = c.hbctl("node1", "whatif", before).out
+    forecast = c.hbctl("node1", "simulate", "node-loss", before).out
     assert f"move  website  {before} -> " in forecast and "Quorum is kept: 2 votes, 2 needed" in forecast, forecast
     other = next(node for node in NODES if node not in (before, "node1")) if before != "node1" else "node2"
-    forecast = c.hbctl("node1", "whatif", before, other).out
+    forecast = c.hbctl("node1", "simulate", "node-loss", before, other).out
     assert "Quorum is lost: 1 vote, 2 needed" in forecast and "no quorum" in forecast, forecast
     assert (website_owner(c), online_nodes(c)) == (before, set(NODES))
 
@@ -169,7 +169,7 @@ def test_incomplete_fencing_level_is_reported_by_health_and_previews(c: Cluster)
     def is_fenceable() -> tuple[bool, bool, bool]:
         return (
             all(alarm["code"] != "pcmk-gap-node" for alarm in status(c)["alarms"]),
-            "pcmk-no-device" not in c.hbctl("node1", "whatif", "node2", "--json").out,
+            "pcmk-no-device" not in c.hbctl("node1", "simulate", "node-loss", "node2", "--json").out,
             c.hbctl("node1", "node", "fence", "node2", "--dry-run").code == 0,
         )
 
@@ -340,15 +340,15 @@ def test_frozen_node_does_not_block_status(c: Cluster) -> None:
 def test_fence_powers_off_the_node_and_its_group_starts_elsewhere(c: Cluster) -> None:
     node = next(node for node in ("node2", "node3") if node != website_owner(c))
     assert c.hbctl("node1", "group", "move", "website", node, "--yes", "--wait").code == 0
-    plan = c.hbctl("node1", "fence", node, "--dry-run").out
+    plan = c.hbctl("node1", "node", "fence", node, "--dry-run").out
     assert f"{node} will be powered off immediately" in plan and re.search("move +website", plan), plan
-    assert c.hbctl("node1", "fence", node, "--yes", "--wait").code == 0
+    assert c.hbctl("node1", "node", "fence", node, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", node)
     assert any(f"{node}: off requested by node1: success" in line for line in events(c))
     c.power_on(node)
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
-    assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
-    result = c.hbctl("node1", "fence", "node1", "--yes")
+    assert c.hbctl("node1", "group", "unpin", "website", "--yes", "--wait").code == 0
+    result = c.hbctl("node1", "node", "fence", "node1", "--yes")
     assert result.code and "node1 is the local node" in result.err, result
 
 
@@ -364,13 +364,13 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     c.hbctl("node1", "group", "add", BROKEN_FENCE_AGENT, "--name", "deaf", "--yes")
     if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0
-    result = c.hbctl("node1", "fence", "node2", "--confirm-off")
+    result = c.hbctl("node1", "fence", "confirm", "node2")
     assert result.code and "not waiting for node2" in result.err, result
     c.power_off("node2")
     until(lambda: any("hbctl fence confirm node2" in alarm["text"] for alarm in status(c)["alarms"]), interval=0.3)
     time.sleep(3)
     assert website_owner(c) == "node2"  # Pacemaker does not know yet that node2 is off
-    result = c.hbctl("node1", "fence", "node2", "--confirm-off", "--no-wait")
+    result = c.hbctl("node1", "fence", "confirm", "node2", "--no-wait")
     assert result.code == 0, result
     until(lambda: website_owner(c) in ("node1", "node3"), START_TIMEOUT_S, 0.3)
     assert c.hbctl("node1", "group", "delete", "deaf", "--yes").code == 0

@@ -54,7 +54,7 @@ def test_exported_files_run_the_groups_fence_a_lost_node_and_can_be_undone(tmp_p
     files = {"resource.d/vault": VAULT_SCRIPT, "secrets/vault": f"{SECRET}\n"}
     with run_cluster(tmp_path, f"{TUTORIAL_GROUP}{LEDGER_GROUP.strip()} vault\n", YAML, files) as c:
         addresses = f"--address node1={NET}.1 --address node2={NET}.2"
-        c.node1.run(f"cd; hbctl export pacemaker --config /etc/ha.d --output pcmk {addresses}")
+        c.node1.run(f"cd; hbctl config export pacemaker --config /etc/ha.d --output pcmk {addresses}")
         c.start_default_pacemaker()
         c.node1.run(f"cd && {quote('crm_verify --xml-file pcmk/cib.xml')} && {quote('scp -rp')} pcmk node2:")
         c.node1.run(quote("hbctl cluster stop --all"))

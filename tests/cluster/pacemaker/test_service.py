@@ -73,7 +73,7 @@ def wait_healthy(c: Cluster) -> None:
 
 
 def read_metrics(c: Cluster, node: str, name: str) -> list[tuple[dict[str, str], float]]:
-    result = c.hbctl(node, "monitor", "metrics")
+    result = c.hbctl(node, "metrics")
     assert result.code == 0, result
     families = text_string_to_metric_families(result.out)  # type: ignore[no-untyped-call,unused-ignore]
     return [(sample.labels, sample.value) for family in families for sample in family.samples if sample.name == name]
@@ -93,7 +93,7 @@ def restart_service(c: Cluster, node: str) -> None:
 def test_power_loss_of_the_first_sender_gives_one_alert_and_one_resolution(site: tuple[Cluster, Inbox]) -> None:
     c, inbox = site
     assert c.hbctl("node1", "group", "move", "website", "node1", "--yes").code == 0
-    assert c.hbctl("node1", "group", "clear", "website", "--yes").code == 0
+    assert c.hbctl("node1", "group", "unpin", "website", "--yes").code == 0
     print("DC:", status(c)["coordinator"])
     c.power_off("node1")
     assert "node2" in inbox.expect("failure", "node1")["text"]

@@ -172,7 +172,7 @@ def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_
     assert report["joined"] and [message["code"] for message in report["missing"]] == ["node-not-fenced"]
     assert node3.run(UNIT_STATES, check=False).split() == ["enabled", "disabled", "active"]
     assert node3.run("cat /etc/ha.d/secrets/pdu; stat -c %a /etc/ha.d/secrets/pdu") == "hunter2\n600\n"
-    assert "node-not-fenced" in node1.run("hbctl check --json", check=False)
+    assert "node-not-fenced" in node1.run("hbctl config check --json", check=False)
     assert "node-not-fenced" in node1.run("hbctl doctor --json", check=False)
     assert "unfenced" in {gap["code"] for gap in node1.status()["protection"]["gaps"]}
     assert "node3 has no fence device" in admin.run(*add)

@@ -147,7 +147,7 @@ def test_daemon_crash_cancels_a_pending_hot_restart(c: Cluster) -> None:
 
 @pytest.mark.system
 def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
-    result = c.hbctl("node1", "restart", "--json")
+    result = c.hbctl("node1", "system", "reload", "--json")
     reply = json.loads(result.out)
     assert result.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(reply["new_pid"])
     wait_event(c, "node1", "daemon-reloaded")
@@ -155,7 +155,7 @@ def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
     original = ha_cf.read_text()
     try:
         write_file(ha_cf, original + "keepalve 200ms\n")
-        result = c.hbctl("node1", "restart")
+        result = c.hbctl("node1", "system", "reload")
         assert result.code == 1 and "hbcored was not reloaded" in result.err
     finally:
         write_file(ha_cf, original)

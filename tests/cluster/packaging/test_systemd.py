@@ -26,7 +26,8 @@ cat >/etc/systemd/system/web.service <<END
 [Service]
 ExecStart=/usr/bin/sleep infinity
 END
-python -m hbcore.cli.hbctl install-service >/dev/null && python -m hbcore.cli.hbctl install-compat >/dev/null
+python -m hbcore.cli.hbctl system install service >/dev/null &&
+  python -m hbcore.cli.hbctl system install compat >/dev/null
 mkdir -p /etc/systemd/system/hbcored.service.d
 cat >/etc/systemd/system/hbcored.service.d/here.conf <<END
 [Service]
@@ -107,7 +108,7 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
     until(lambda: tracked_pulse_pid(two, "one") not in ("", pid), 40)
     assert not two.owners(started_at)["two_owners"] and "moving" not in two.event_codes("two")
 
-    two.run("one", "python -m hbcore.cli.hbctl stop")
+    two.run("one", "python -m hbcore.cli.hbctl cluster stop")
     two.wait_served("two", 60)
     time.sleep(4)  # the unit has Restart=always, RestartSec=3
     assert two.run("one", "systemctl is-active hbcored").strip() == "inactive"

@@ -39,9 +39,9 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         assert severities(c)["alarm-forced-quorum"] == "warning"
         assert "alarm-no-majority" not in severities(c)
 
-        assert c.hbctl("node2", "fence", "node3", "--confirm-off").code == 0
+        assert c.hbctl("node2", "fence", "confirm", "node3").code == 0
         assert c.hbctl("node2", "node", "remove", "node3", "--yes").code == 1, "node1 may be running"
-        assert c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0
+        assert c.hbctl("node2", "fence", "confirm", "node1").code == 0
         change_membership(c, "node2", "remove", "node3")
         assert c.status("node2")["quorum"]["mode"] == "two-node"
         assert "alarm-forced-quorum" not in severities(c)

@@ -106,7 +106,7 @@ def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topo
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "db")
         hbctl(c, "node1", "group", "move", VIP, "node2", "--wait")
         hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--prefer", "node2")
-        hbctl(c, "node1", "group", "clear", VIP)  # the first group returns to node1, without the database
+        hbctl(c, "node1", "group", "unpin", VIP)  # the first group returns to node1, without the database
         c.wait_served(by="node1", page=False)
         until(lambda: c.sole_writer() == "node2")
         time.sleep(LONGEST_TAKEOVER_S)
@@ -123,7 +123,7 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command(topolog
             with (config / "hbcore.yaml").open("a") as file:
                 file.write("groups:\n  192.168.100.101: {exclusive: false}\n")
         for node in c.nodes:
-            c.hbctl(node, "restart")
+            c.hbctl(node, "system", "reload")
         time.sleep(5)
         assert (c.starts(), c.sole_writer()) == (["node1"], "node1")
         assert c.hbctl("node1", "config", "apply").code == 1, "a restart needs confirmation"
@@ -218,7 +218,7 @@ def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -
             c.cut_heartbeats("node1", node)
             c.cut_heartbeats(node, "node1")
         until(lambda: any(code.startswith("alarm-lost-node") for code in alarms(c, "node2")))
-        assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
+        assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 1
         assert_outcome(c, ["node1"], fences=0)
 
 
@@ -231,7 +231,7 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_serves_clients() -> Non
             c.cut_heartbeats(node, "node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)
-        assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
+        assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 1
         assert_outcome(c, ["node1"], fences=0)
 
 
@@ -242,7 +242,7 @@ def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
         c.freeze("node1")
         c.wait_serving("node2")
         until(lambda: c.status("node2")["quorum"]["votes"] == 4, 90)  # the fence device has restarted node1
-        hbctl(c, "node2", "fence", "node5", "--confirm-off")
+        hbctl(c, "node2", "fence", "confirm", "node5")
         hbctl(c, "node2", "node", "remove", "node5")
         c.wait_healthy()
         c.freeze("node2")
@@ -254,7 +254,7 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
     with DatabaseCluster(PAIR, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.power_off("node2")
-        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0, 30, interval=2)
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node2", "--yes").code == 0, 30, interval=2)
         hbctl(c, "node1", "group", "stop", VIP, "--wait")
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "proxy")
         hbctl(c, "node1", "group", "start", VIP, "--wait")

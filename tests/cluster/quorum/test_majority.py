@@ -99,7 +99,7 @@ def test_planned_move_and_failback_on_three_nodes_cause_only_a_short_outage(c: C
         started_at = time.monotonic()
         assert c.hbctl("node2", "group", "move", "192.168.100.100", "node3").code == 0
         c.wait_served(by="node3")
-        assert c.hbctl("node1", "group", "clear", "192.168.100.100").code == 0
+        assert c.hbctl("node1", "group", "unpin", "192.168.100.100").code == 0
         c.wait_served(by="node1")
         assert net_outage_ms(c, c.report(started_at)["echo"]) <= MOVE_MS
 
@@ -140,7 +140,7 @@ def test_daemon_crashes_and_hot_restarts_on_three_nodes_lose_no_requests(c: Clus
             assert_nothing_lost(c.report(started_at))
         for node in NODES:
             started_at = time.monotonic()
-            assert c.hbctl(node, "restart").code == 0
+            assert c.hbctl(node, "system", "reload").code == 0
             time.sleep(1.5)
             assert_nothing_lost(c.report(started_at))
 
@@ -152,7 +152,7 @@ def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster
     with assert_no_split_brain(c):
         c.power_off("node1")
         until(lambda: "why-takeover-delayed" in alarms(c, "node2"))
-        assert c.hbctl("node2", "restart").code == 0
+        assert c.hbctl("node2", "system", "reload").code == 0
         until(lambda: "why-takeover-delayed" in alarms(c, "node2"))
         time.sleep(2)
         assert group_status(c, "node3")["node"] is None

@@ -58,7 +58,7 @@ def test_removal_of_a_witness_asks_for_no_fence_device(c: Cluster) -> None:
         (c.directory(node, "config") / "hbcore.yaml").write_text(f"schema: 1\nwitness: [node3]\nfencing:\n{devices}")
     c.start(*NODES[:3])
     wait_members(c, *NODES[:3])
-    assert c.hbctl("node3", "stop").code == 0
+    assert c.hbctl("node3", "cluster", "stop").code == 0
     preview = c.hbctl("node1", "node", "remove", "node3", "--dry-run", "--json")
     assert preview.code == 0 and "node-not-fenced" not in preview.out, preview
 
@@ -71,7 +71,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
     wait_members(c, *NODES[:3])
     with assert_no_split_brain(c):
         assert "node-remove-running" in c.hbctl("node1", "node", "remove", "node3", "--json").out
-        assert c.hbctl("node3", "stop").code == 0
+        assert c.hbctl("node3", "cluster", "stop").code == 0
         change_membership(c, "node1", "remove", "node3")
         wait_members(c, "node1", "node2")
         assert "node-nothing-to-cancel" in c.hbctl("node1", "node", "cancel", "--dry-run", "--json").out
@@ -80,7 +80,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
         until(lambda: "offline" in {node["state"] for node in c.status("node1")["nodes"]})
         replace = ("replace", "node2", "node4", "--no-copy", "--ucast", "eth0", "192.168.100.4")
         assert "fence confirm" in c.hbctl("node1", "node", *replace, "--yes").err
-        assert c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0
+        assert c.hbctl("node1", "fence", "confirm", "node2", "--yes").code == 0
         change_membership(c, "node1", *replace)
         copy_config(c, "node1", "node4")
         c.start("node4")
@@ -95,7 +95,7 @@ def test_replaced_node_that_boots_again_does_not_take_the_address(c: Cluster) ->
     c.wait_served(by="node1")
     wait_members(c, "node1", "node2")
     c.power_off("node2")
-    until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0)
+    until(lambda: c.hbctl("node1", "fence", "confirm", "node2", "--yes").code == 0)
     change_membership(c, "node1", "replace", "node2", "node4", "--no-copy")
     copy_config(c, "node1", "node4")
     c.start("node4")

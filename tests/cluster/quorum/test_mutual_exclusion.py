@@ -69,7 +69,7 @@ def test_witness_votes_without_group_scripts_and_leaves_local_services_running(c
     until(lambda: c.status("node2")["quorum"]["votes"] == 3)
     c.power_off("node1")
     until(lambda: "alarm-lost-node-quorum" in alarms(c, "node2"))
-    assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0
+    assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0
     wait_started(c, "node2")
     proxy = ledger(c, "proxy")  # if node1 booted last, node2 has run the group before it
     assert [record for record in proxy if record.endswith("node3")] == ["start node3"]

@@ -56,7 +56,7 @@ def is_refused(result: RunResult, code: str) -> bool:
 
 def test_witness_is_healthy_without_any_secret(c: DatabaseCluster) -> None:
     until(lambda: c.hbctl(WITNESS, "health").code == 0, 60, interval=1)
-    checked = c.hbctl(WITNESS, "check", "--json")
+    checked = c.hbctl(WITNESS, "config", "check", "--json")
     assert checked.code == 0 and "unusable" not in checked.out, checked
     assert len(find_secrets(c, STANDBY)) == 2
     assert find_secrets(c, WITNESS) == []

@@ -279,14 +279,14 @@ def confirm_replica_off(lab: Lab) -> None:
     lab.wait_lost("node1")
     lab.assert_writes_suspended("node1", TAKEOVER_S)
     assert lab.health("node1").state == "critical"
-    lab.command("node1", "node", "fence", "node2", "--confirm-off")
+    lab.command("node1", "fence", "confirm", "node2")
     lab.write_alone("node1")
 
 
 def confirm_primary_off(lab: Lab) -> None:
     lab.cluster.power_off("node1")
     lab.assert_stays_down("node2", "why-replica-peer-unfenced")
-    lab.command("node2", "node", "fence", "node1", "--confirm-off")
+    lab.command("node2", "fence", "confirm", "node1")
     lab.write_alone("node2")
 
 

@@ -30,29 +30,29 @@ def test_failed_start_shows_script_output_and_cleanup_allows_failback(c: Cluster
     assert c.hbctl("node1", "group", "start", GROUP).code == 0
     until(lambda: [group_status(c, "node2")[key] for key in ("node", "state")] == [HOST["node2"], "started"])
 
-    lines = c.hbctl("node1", "output", "httpd", "--operation", "start").out.splitlines()
+    lines = c.hbctl("node1", "resource", "logs", "httpd", "--operation", "start").out.splitlines()
     assert f"start of httpd on {HOST['node1']}: failed (exit code 7)" in lines[0]
     assert lines[1:11] == [
         *(f"  {n}" for n in range(1, 10)),
         "  port 80 is taken",
     ]  # node2's output may follow
-    runs = json.loads(c.hbctl("node2", "output", "httpd", "--operation", "start", "--json").out)["operations"]
+    runs = json.loads(c.hbctl("node2", "resource", "logs", "httpd", "--operation", "start", "--json").out)["operations"]
     (node2_run,) = (run for run in runs if run["node"] == HOST["node2"])
     assert (node2_run["exit_code"], node2_run["outcome"]) == (0, "ok") and "httpd started" in node2_run["lines"][0]
 
     script.write_text(original)
-    plan = c.hbctl("node2", "cleanup", "httpd", "--dry-run").out
+    plan = c.hbctl("node2", "resource", "cleanup", "httpd", "--dry-run").out
     assert "hbctl resource cleanup httpd --group" in plan and "failures are cleared" in plan
     assert group_status(c, "node2")["node"] == HOST["node2"], "a dry run must change nothing"
-    assert c.hbctl("node2", "cleanup", "httpd", "--wait", "--reason", "mended").code == 0
+    assert c.hbctl("node2", "resource", "cleanup", "httpd", "--wait", "--reason", "mended").code == 0
     until(lambda: group_status(c, "node1")["node"] == HOST["node1"])
     assert [r["failcount"] for r in group_status(c, "node1")["resources"]] == [0, 0]
-    again = c.hbctl("node1", "cleanup", "httpd", "--json")
+    again = c.hbctl("node1", "resource", "cleanup", "httpd", "--json")
     assert (again.code, json.loads(again.out)["changed"]) == (0, False), again
 
 
 def test_agents_command_lists_and_describes_scripts(c: Cluster) -> None:
-    assert "httpd" in c.hbctl("node1", "agents", "--class", "script").out.split()
-    description = c.hbctl("node1", "agents", "show", "httpd").out
+    assert "httpd" in c.hbctl("node1", "agent", "list", "--class", "script").out.split()
+    description = c.hbctl("node1", "agent", "show", "httpd").out
     assert "resource.d/httpd" in description and "a web server that shows the node's name" in description
-    assert c.hbctl("node1", "agents", "show", "htpd").code == 1
+    assert c.hbctl("node1", "agent", "show", "htpd").code == 1

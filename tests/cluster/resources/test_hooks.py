@@ -44,22 +44,24 @@ def test_hooks_follow_the_group_but_not_a_restart() -> None:
         c.start()
         until(lambda: read_events(c, "node1") == ["standby", "active"], 60)
         assert "alarm-hook-failed" in [alarm["code"] for alarm in c.status("node1", 10)["alarms"]]
-        runs = json.loads(c.hbctl("node1", "output", "hooks", "--event", "active", "--json").out)["operations"]
+        runs = json.loads(c.hbctl("node1", "resource", "logs", "hooks", "--event", "active", "--json").out)[
+            "operations"
+        ]
         assert [(run["outcome"], run["lines"]) for run in runs] == [
             ("failed", ["too slow"]),
             ("ok", ["nobody"]),
             ("ok", []),
         ]
 
-        restart = json.loads(c.hbctl("node2", "group", "restart", "web", "httpd", "--json").out)
+        restart = json.loads(c.hbctl("node2", "resource", "restart", "httpd", "--group", "web", "--json").out)
         assert restart["result"]["ok"]
-        runs = json.loads(c.hbctl("node1", "output", "httpd", "--json").out)["operations"]
+        runs = json.loads(c.hbctl("node1", "resource", "logs", "httpd", "--json").out)["operations"]
         own = [run["operation"] for run in runs if run["node"] == HOST["node1"] and run["operation"] != "status"]
         assert own == ["stop", "start"]
         assert [resource["failcount"] for resource in group_status(c, "node1")["resources"]] == [0, 0]
 
-        assert c.hbctl("node1", "restart").code == 0
+        assert c.hbctl("node1", "system", "reload").code == 0
         until(lambda: group_status(c, "node1")["state"] == "started")
-        assert c.hbctl("node1", "stop", "--force", "--yes").code == 0
+        assert c.hbctl("node1", "cluster", "stop", "--force", "--yes").code == 0
         assert read_events(c, "node1") == ["standby", "active", "stop"]
         until(lambda: read_events(c, "node2") == ["standby", "active"])

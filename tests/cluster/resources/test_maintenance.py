@@ -80,7 +80,7 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         assert shell(c, f"readlink /proc/$(cat {PID_FILE})/exe").strip() == "/var/log/new/apache2"
         pid = shell(c, f"cat {PID_FILE}")
 
-        assert c.hbctl("node1", "stop", "--yes").code == 0
+        assert c.hbctl("node1", "cluster", "stop", "--yes").code == 0
         until(lambda: c.hbctl("node2", "health").code == 2, 30)
         assert int(shell(c, f"ip -o address show to {VIP}").split("valid_lft ")[1].split("sec")[0]) > 86400
         c.wait_served(by="node1")

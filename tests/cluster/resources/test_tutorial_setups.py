@@ -96,7 +96,7 @@ def test_killed_apache_is_restarted_three_times_and_then_moved(tmp_path: Path) -
         until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
         c.wait_served(by="node2", timeout=20)
         assert "moving" in event_codes(c, "node1")
-        assert c.hbctl("node1", "group", "clear", VIP, "--yes").code == 0
+        assert c.hbctl("node1", "group", "cleanup", VIP, "--yes").code == 0
         until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
 
 

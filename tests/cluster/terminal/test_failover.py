@@ -78,7 +78,7 @@ def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> N
         assert_switchover(c, tmux, "node1", ("node1", "s", "Online node1"), "node1")
         assert_switchover(c, tmux, "node2", ("node2", "t", "Takeover by node2"), "on node2")
         tmux.shows("pinned")
-        assert_switchover(c, tmux, "node1", (GROUP, "H", f"Fail back {GROUP}"), "on node1")
+        assert_switchover(c, tmux, "node1", (GROUP, "H", f"Unpin {GROUP}"), "on node1")
         tmux.until(lambda screen: not any("pinned" in row for row in get_selected_rows(screen)))
         since = time.monotonic()
         node, samples = suspend_daemon(c, tmux, 1.8)  # after 3 s the TUI would switch to the other node

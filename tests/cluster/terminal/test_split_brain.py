@@ -68,7 +68,7 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         tmux.shows("HEALTHY", "httpd")
         c.cut_heartbeats()
         tmux.shows("██ PARTITION: node1 | node2", "node1 runs")
-        assert c.hbctl("node1", "ack", "--reason", REASON).code == 0
+        assert c.hbctl("node1", "alert", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
         assert once.code == 2 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out

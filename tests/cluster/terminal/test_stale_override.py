@@ -22,7 +22,7 @@ def test_tui_shows_who_pinned_a_group_clears_the_pin_and_undoes_a_takeover() -> 
         tmux.shows("HEALTHY", "httpd")
 
         tmux.press("D")
-        tmux.shows("What if a node fails", "✖ node1", "node1 → node2", "down about")
+        tmux.shows("Simulate node loss", "✖ node1", "node1 → node2", "down about")
         tmux.press("Down")
         tmux.shows("✖ node2", "No group would move")
         tmux.press("Escape")
@@ -33,7 +33,7 @@ def test_tui_shows_who_pinned_a_group_clears_the_pin_and_undoes_a_takeover() -> 
         c.wait_served(by="node2")
         tmux.press_until("r", lambda screen: "Esc Back" in screen)
         tmux.shows(f"{GROUP} pinned to node2", "root", "kernel update")
-        tmux.press_until("c", lambda screen: f"Fail back {GROUP}" in screen)
+        tmux.press_until("c", lambda screen: f"Unpin {GROUP}" in screen)
         tmux.confirm()
         c.wait_served(by="node1")
         tmux.shows("No overrides: no group")

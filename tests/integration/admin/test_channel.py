@@ -77,8 +77,8 @@ def test_files_are_checked_exported_edited_and_restored_from_the_client(config: 
         return result.stdout
 
     editor, original = "sed -i '$a # edited'", (config / "haresources").read_text()
-    assert str(config) in hbctl("check").splitlines()[-1]
-    hbctl("config", "export", str(tmp_path))
+    assert str(config) in hbctl("config", "check").splitlines()[-1]
+    hbctl("config", "save", str(tmp_path))
     hbctl("config", "edit", "haresources")
     assert (config / "haresources").read_text() == original + "# edited\n"
     hbctl("config", "apply", str(tmp_path))

@@ -48,13 +48,13 @@ def test_commands_options_and_values_are_completed(ask: Complete) -> None:
     assert ask("hbctl --json maintenance ") == ["on", "off"]
     assert ask("hbctl group move --wa") == ["--wait"]
     assert ask("hbctl group move --wait --wa") == [], "an option is offered only once"
-    assert ask("hbctl lvs add s --forward=m") == ["masq"]
+    assert ask("hbctl lb add s --forward=m") == ["masq"]
     assert ask("hbctl lb add s --forward=") == ["gate", "masq", "ipip"]
-    assert ask("hbctl agents --class sy") == ["systemd"]
+    assert ask("hbctl agent list --class sy") == ["systemd"]
     assert ask("hbctl standby node1") == [NODE1]
     assert NODE1 in ask("hbctl group move 192.168.100.100 ")
     assert ask("hbctl --host else.where standby node1") == [], "local node names do not apply to another cluster"
-    assert ask("hbctl check /et") == ["file,/et"]
+    assert ask("hbctl config check /et") == ["file,/et"]
     assert ask("hbctl doctor --config /et") == ["dir,/et"]
     assert ask("hbctl frob x") == []
 
@@ -108,5 +108,5 @@ def test_tab_completes_in_a_real_shell(served: ServerThread, tmp_path: Path, she
         tmux.press("node1")
         # retry, because completion gives up on a slow daemon
         tmux.press_until("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)
-        tmux.press("C-u", "hbctl lvs add s --forward=ma", "Tab")
+        tmux.press("C-u", "hbctl lb add s --forward=ma", "Tab")
         tmux.shows("add s --forward=masq")

@@ -62,10 +62,10 @@ def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
 @pytest.mark.parametrize(
     ("words", "usage"),
     [
-        (["install-compat", "--print"], "usage: hbctl system install compat "),
-        (["agents", "show"], "usage: hbctl agent show "),
+        (["system", "install", "compat", "--print"], "usage: hbctl system install compat "),
+        (["agent", "show"], "usage: hbctl agent show "),
         (["standby", "a", "b", "c"], "usage: hbctl standby "),
-        (["check", "/tmp", "/usr"], "usage: hbctl check "),
+        (["config", "check", "/tmp", "/usr"], "usage: hbctl config check "),
     ],
 )
 def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: str) -> None:
@@ -77,7 +77,12 @@ def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: 
 # -- missing or unreadable files ---------------------------------------------------------------------------------------
 
 DEVICE = next(name for _, name in socket.if_nameindex() if name != "lo")
-CONFIG_COMMANDS = (["check"], ["doctor", "--config"], ["firewall", "--config"], ["drill", "--config"])
+CONFIG_COMMANDS = (
+    ["config", "check"],
+    ["doctor", "--config"],
+    ["system", "firewall", "--config"],
+    ["simulate", "drill", "--config"],
+)
 
 
 @pytest.mark.parametrize("words", CONFIG_COMMANDS, ids=" ".join)
@@ -103,7 +108,9 @@ def locked(tmp_path: Path) -> Path:
 
 
 @pytest.mark.needs("setpriv")
-@pytest.mark.parametrize("words", [*CONFIG_COMMANDS, ["init", "--peer", "node2", "--device", DEVICE]], ids=" ".join)
+@pytest.mark.parametrize(
+    "words", [*CONFIG_COMMANDS, ["config", "init", "--peer", "node2", "--interface", DEVICE]], ids=" ".join
+)
 def test_inaccessible_directory_reports_permission_denied(words: list[str], locked: Path) -> None:
     result = hbctl(*words, str(locked / "ha.d"), nobody=True)
     assert result.returncode in (1, 4)
@@ -115,8 +122,8 @@ def test_inaccessible_directory_reports_permission_denied(words: list[str], lock
 def test_check_defaults_to_the_configured_directory(tmp_path: Path) -> None:
     config_dir = write_config(tmp_path / "ha.d", BASE)
     by_name, by_default = (
-        hbctl("check", str(config_dir), HBCORE_CONFIG=str(config_dir)),
-        hbctl("check", HBCORE_CONFIG=str(config_dir)),
+        hbctl("config", "check", str(config_dir), HBCORE_CONFIG=str(config_dir)),
+        hbctl("config", "check", HBCORE_CONFIG=str(config_dir)),
     )
     assert by_default.stdout == by_name.stdout != ""
 
@@ -124,21 +131,21 @@ def test_check_defaults_to_the_configured_directory(tmp_path: Path) -> None:
 def test_error_names_the_file_once_and_config_option_accepts_a_file(tmp_path: Path) -> None:
     config_dir = write_config(tmp_path / "ha.d", BASE)
     (config_dir / "authkeys").unlink()
-    text = error_text(hbctl("firewall", "--config", str(config_dir)))
+    text = error_text(hbctl("system", "firewall", "--config", str(config_dir)))
     assert (
         text.startswith(f"hbctl: {config_dir}/authkeys: required file not found")
-        and f"hbctl check {config_dir}" in text
+        and f"hbctl config check {config_dir}" in text
     )
     (config_dir / "authkeys").write_text(BASE["authkeys"])
     (config_dir / "authkeys").chmod(0o600)
-    assert hbctl("firewall", "--config", str(config_dir / "ha.cf")).returncode == 0, (
+    assert hbctl("system", "firewall", "--config", str(config_dir / "ha.cf")).returncode == 0, (
         "--config also accepts a file in the directory"
     )
 
 
 def test_init_reports_existing_files_before_missing_options(tmp_path: Path) -> None:
     config_dir = write_config(tmp_path / "ha.d", BASE)
-    result = hbctl("init", str(config_dir))
+    result = hbctl("config", "init", str(config_dir))
     assert "already" in error_text(result) and "--peer" not in result.stderr
 
 
@@ -153,14 +160,14 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
     def run_without_daemon(*args: str) -> subprocess.CompletedProcess[str]:
         return hbctl(*args, HBCORE_RUNTIME=str(tmp_path / "run"), HBCORE_CONFIG=str(config_dir))
 
-    result = run_without_daemon("agents", "--class", "script")
+    result = run_without_daemon("agent", "list", "--class", "script")
     assert result.returncode == 0 and "mine" in result.stdout.splitlines()
     assert result.stderr == f"hbctl: {format_message('agents-local')}\n"
-    agent = json.loads(run_without_daemon("agents", "show", "mine", "--json").stdout)
+    agent = json.loads(run_without_daemon("agent", "show", "mine", "--json").stdout)
     assert (agent["path"], agent["problem"]) == (str(config_dir / "resource.d/mine"), None)
-    missing = run_without_daemon("agents", "show", "other")
+    missing = run_without_daemon("agent", "show", "other")
     assert missing.returncode == 1 and "other is not installed on this node" in missing.stderr
-    assert run_without_daemon("agents", "--socket", str(tmp_path / "sock")).returncode == 3, (
+    assert run_without_daemon("agent", "list", "--socket", str(tmp_path / "sock")).returncode == 3, (
         "an explicit socket has no fallback"
     )
 

@@ -86,14 +86,13 @@ def test_status_imports_no_slow_modules(served: ServerThread) -> None:
         (["group", "stop", "vip"], {"verb": "group-stop", "group": "vip", "node": None}),
         (["group", "move", "v", "node2"], {"verb": "group-move", "group": "vip", "node": NODE2}),
         (["group", "unpin", "vip"], {"verb": "group-unpin", "group": "vip"}),
-        (["group", "maintenance", "on", "vip"], {"verb": "maintenance-on", "group": "vip", "node": None}),
-        (["node", "maintenance", "off"], {"verb": "maintenance-off", "group": None, "node": NODE1}),
-        (["group", "clear", "vip"], {"verb": "group-clear", "group": "vip"}),
-        (["group", "restart", "vip", "ht"], {"verb": "group-restart", "group": "vip", "resource": "httpd"}),
+        (["maintenance", "on", "--group", "vip"], {"verb": "maintenance-on", "group": "vip", "node": None}),
+        (["maintenance", "off", "--node", "node1"], {"verb": "maintenance-off", "group": None, "node": NODE1}),
+        (["resource", "restart", "ht"], {"verb": "group-restart", "group": "vip", "resource": "httpd"}),
         (["group", "move", "vip", "--for", "2h"], {"verb": "group-move", "duration_s": 7200}),
-        (["cleanup", "httpd"], {"verb": "cleanup", "group": "vip", "resource": "httpd", "node": None}),
-        (["cleanup", "ht", "--group", "v"], {"verb": "cleanup", "group": "vip", "resource": "httpd"}),
-        (["fence", "node2", "--confirm-off"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
+        (["resource", "cleanup", "httpd"], {"verb": "cleanup", "group": "vip", "resource": "httpd", "node": None}),
+        (["resource", "cleanup", "ht", "--group", "v"], {"verb": "cleanup", "group": "vip", "resource": "httpd"}),
+        (["fence", "confirm", "node2"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
     ],
 )
 def test_command_line_maps_to_its_action(served: ServerThread, words: list[str], want: dict[str, Any]) -> None:
@@ -148,7 +147,7 @@ def test_list_and_show_print_parts_of_the_status(served: ServerThread) -> None:
 
 
 def test_empty_argument_does_not_stand_for_this_node(served: ServerThread) -> None:
-    for words in (("standby", ""), ("maintenance", "on", "--node", ""), ("node", "maintenance", "", "on")):
+    for words in (("standby", ""), ("maintenance", "on", "--node", "")):
         assert json.loads(served.hbctl(*words, "--json").stdout)["error"]["code"] == "unknown-node", words
     for words in (("--host", ""), ("--socket", ""), ("--timeout", "nan")):
         assert served.hbctl("standby", *words).returncode == 2, words
@@ -203,14 +202,14 @@ def test_events_are_filtered_before_the_limit_applies(served: ServerThread) -> N
 
 
 def test_output_and_agents_commands_print_text_and_json(served: ServerThread) -> None:
-    output_lines = served.hbctl("output", "httpd").stdout.splitlines()
+    output_lines = served.hbctl("resource", "logs", "httpd").stdout.splitlines()
     assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in output_lines[0]
     assert output_lines[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
-    (record,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)["operations"]
+    (record,) = json.loads(served.hbctl("resource", "logs", "httpd", "--json").stdout)["operations"]
     assert (record["lines"][-1], record["exit_code"]) == ("port 80 is taken", 7)
-    assert served.hbctl("agents", "--class", "ocf").stdout == "ocf:heartbeat:Filesystem\n"
-    assert json.loads(served.hbctl("agents", "--json").stdout) == ["Filesystem", "ocf:heartbeat:Filesystem"]
-    agent_lines = served.hbctl("agents", "show", "ocf:heartbeat:Filesystem").stdout.splitlines()
+    assert served.hbctl("agent", "list", "--class", "ocf").stdout == "ocf:heartbeat:Filesystem\n"
+    assert json.loads(served.hbctl("agent", "list", "--json").stdout) == ["Filesystem", "ocf:heartbeat:Filesystem"]
+    agent_lines = served.hbctl("agent", "show", "ocf:heartbeat:Filesystem").stdout.splitlines()
     assert agent_lines == [
         "ocf:heartbeat:Filesystem   ocf   /usr/lib/ocf/x",
         "  Mounts",
@@ -223,7 +222,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         "  slow (boolean, default 'false')",
         "      wait long",
     ]
-    assert json.loads(served.hbctl("agents", "show", "Filesystem", "--json").stdout)["parameters"][0]["required"]
+    assert json.loads(served.hbctl("agent", "show", "Filesystem", "--json").stdout)["parameters"][0]["required"]
 
 
 @pytest.mark.parametrize(
@@ -231,17 +230,17 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
     [
         (["standby", "node3"], 1, "Unknown node node3; closest match: node"),
         (["standby", "node"], 1, f"is ambiguous: it matches {NODE1}, {NODE2}"),
-        (["cleanup", "htpd"], 1, "Unknown resource htpd; closest match: httpd"),
-        (["output", "httpd", "--group", "web"], 1, "Unknown group web. The groups are: vip"),
-        (["output", "httpd", "--operation", "strat"], 2, "start"),
-        (["output", "httpd", "--operation", "stop"], 1, "No output is recorded for httpd"),
-        (["agents", "--class", "ofc"], 2, "ocf"),
-        (["agents", "show"], 2, "AGENT"),
-        (["agents", "show", "ocf:x:y"], 1, "ocf:x:y is not installed"),
+        (["resource", "cleanup", "htpd"], 1, "Unknown resource htpd; closest match: httpd"),
+        (["resource", "logs", "httpd", "--group", "web"], 1, "Unknown group web. The groups are: vip"),
+        (["resource", "logs", "httpd", "--operation", "strat"], 2, "start"),
+        (["resource", "logs", "httpd", "--operation", "stop"], 1, "No output is recorded for httpd"),
+        (["agent", "list", "--class", "ofc"], 2, "ocf"),
+        (["agent", "show"], 2, "AGENT"),
+        (["agent", "show", "ocf:x:y"], 1, "ocf:x:y is not installed"),
         (["group", "stop", "vipp"], 1, "Unknown group vipp; closest match: vip"),
-        (["fence", "node2"], 1, "--confirm-off"),
-        (["fence", "node", "--confirm-off"], 1, "Unknown node node; closest match"),
-        (["fence", "node2.x", "--confirm-off"], 1, "closest match: node2.xiaofei.com"),
+        (["node", "fence", "node2"], 1, "fence confirm"),
+        (["fence", "confirm", "node"], 1, "Unknown node node; closest match"),
+        (["fence", "confirm", "node2.x"], 1, "closest match: node2.xiaofei.com"),
         (["events", "--since", "yesterdey"], 2, "yesterdey is not a valid time"),
         (["standby", "node1", "forein"], 2, "did you mean foreign?"),
         (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
@@ -250,13 +249,12 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["standby", "--timeout", "0"], 2, "--timeout"),
         (["standby", "--timeout", "x"], 2, "--timeout"),
         (["events", "--limit", "x"], 2, "--limit"),
-        (["group", "maintenance", "on"], 2, "on or off"),
         (["group", "move", "vip", "--for", "2"], 2, "--for"),
         (["status", "--socket", "x/y", "--host", "z"], 2, "not both"),
         (["status", "--host", "-oProxyCommand=x"], 2, ""),
         (["status", "--host=-oProxyCommand=x"], 2, "is not a valid target"),
-        (["check", "/no/where"], 2, "/no/where does not exist"),
-        (["check", "/etc/hostname"], 2, "/etc/hostname is not a configuration file"),
+        (["config", "check", "/no/where"], 2, "/no/where does not exist"),
+        (["config", "check", "/etc/hostname"], 2, "/etc/hostname is not a configuration file"),
         ([], 2, "COMMAND"),
     ],
 )
@@ -303,7 +301,7 @@ def test_refused_command_exits_1(served: ServerThread) -> None:
 
 def test_missing_daemon_exits_3(runtime: Path) -> None:
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
-    for words in (["status"], ["watch"], ["standby"], ["stdio"]):
+    for words in (["status"], ["events", "--follow"], ["standby"], ["stdio"]):
         result = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
         assert result.returncode == 3 and "hbcored is not running" in result.stderr
     result = subprocess.run([*HBCTL, "status", "--json"], env=env, capture_output=True, text=True, check=False)
@@ -332,7 +330,7 @@ def test_split_brain_alarm_derived_from_both_nodes_can_be_acknowledged(served: S
     server = ApiServer(other, served.runtime / "nodes" / NODE2)
     served.run(server.start())
     try:
-        result = served.hbctl("ack", "--reason", "I am at it")
+        result = served.hbctl("alert", "ack", "--reason", "I am at it")
         assert served.hbctl("health").returncode == 2
     finally:
         served.run(server.close())
@@ -341,7 +339,7 @@ def test_split_brain_alarm_derived_from_both_nodes_can_be_acknowledged(served: S
 
 
 def test_watch_prints_changes_and_reconnects(served: ServerThread, runtime: Path) -> None:
-    watch = subprocess.Popen([*HBCTL, "watch"], env=served.env, stdout=subprocess.PIPE, bufsize=0)
+    watch = subprocess.Popen([*HBCTL, "events", "--follow"], env=served.env, stdout=subprocess.PIPE, bufsize=0)
     try:
         assert watch.stdout is not None
         _wait_for_line(watch.stdout, "event 5")
@@ -472,8 +470,8 @@ def _run_in_terminal(served: ServerThread, args: list[str], answer: str, prompt:
         (["online", "node2"], "n", "[y/N]", False),  # the failback interrupts the service
         (["group", "stop", "vip"], "y", "Type vip", False),
         (["group", "stop", "vip"], "vip", "Type vip", True),
-        (["fence", "node2", "--confirm-off"], "node2", "Type node2", False),
-        (["fence", "node2", "--confirm-off"], NODE2, "Type node2", True),
+        (["fence", "confirm", "node2"], "node2", "Type node2", False),
+        (["fence", "confirm", "node2"], NODE2, "Type node2", True),
         (["fence", "confirm", "node2", "--ignore-arp"], "y", "Type node2", False),
         (["fence", "confirm", "node2", "--ignore-arp"], NODE2, "Type node2", True),
     ],

@@ -185,7 +185,7 @@ class FakeBackend:
         if action.generation not in (None, self.current_status.generation):
             refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
-            refusal = Message(code="fence-no-device", text="no fence device: --confirm-off")
+            refusal = Message(code="fence-no-device", text="no fence device: fence confirm")
         owner = self.current_status.groups[0].node
         move = PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
         return ActionPlan(

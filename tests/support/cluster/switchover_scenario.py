@@ -71,7 +71,7 @@ def switchover_commands() -> Iterator[tuple[tuple[str, ...], str, str]]:
         yield ("standby", HOST["node1"]), "node2", "node2"
         yield ("online", HOST["node1"]), "node2", "node1"
         yield ("group", "move", "192.168.100.100", HOST["node2"]), "node1", "node2"
-        yield ("group", "clear", "192.168.100.100"), "node1", "node1"
+        yield ("group", "unpin", "192.168.100.100"), "node1", "node1"
 
 
 def switch_over(c: Cluster, args: tuple[str, ...], run_on: str, to: str) -> SwitchoverResult:

@@ -1,4 +1,4 @@
-"""Configurations for the tests of `hbctl export pacemaker`."""
+"""Configurations for the tests of `hbctl config export pacemaker`."""
 
 from __future__ import annotations
 

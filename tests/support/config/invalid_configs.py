@@ -1,7 +1,7 @@
 """Common configuration mistakes, and the error that each must produce.
 
-Both `hbctl check` and hbcored are tested against this table. Each case changes one file of `BASE`, which must itself be
-valid, and expects exactly one error, on a given line and with a given text in its message.
+Both `hbctl config check` and hbcored are tested against this table. Each case changes one file of `BASE`, which must
+itself be valid, and expects exactly one error, on a given line and with a given text in its message.
 """
 
 from __future__ import annotations

@@ -132,8 +132,8 @@ def fuzz_config() -> bool:
     name = rng.choice([name for name in FILES if "/" not in name])
     (CONFIG / name).write_text(text := mutate(FILES[name]))
     with naming_input(text):
-        run_hbctl("check", "conf", "--node", "node1")
-        return run_hbctl("export", "pacemaker", "--config", "conf", "--output", "conf/out")
+        run_hbctl("config", "check", "conf", "--node", "node1")
+        return run_hbctl("config", "export", "pacemaker", "--config", "conf", "--output", "conf/out")
 
 
 def fuzz_importer() -> bool:

@@ -39,7 +39,7 @@ def main() -> None:
             assert cluster.hbctl("node2", "group", "move", GROUP, "node3").code == 0
             cluster.wait_served(by="node3")
             move_ms.append(cluster.outage_ms(since=started))
-            assert cluster.hbctl("node2", "group", "clear", GROUP).code == 0
+            assert cluster.hbctl("node2", "group", "unpin", GROUP).code == 0
             wait_for_all_nodes(cluster)
             power_off_at = cluster.power_off("node1")["at"]
             cluster.wait_served(by="node2")

@@ -72,7 +72,7 @@ METRICS = (
 TITLES = {
     "failover": "key rotation under traffic on a new cluster (no heartbeat lost), then power off, takeover, "
     "power on, failback; never two owners",
-    "move": "planned moves by takeover, standby, online, group move and group clear; never two owners",
+    "move": "planned moves by takeover, standby, online, group move and group unpin; never two owners",
     "sim": "batches of 100 simulated runs; no violation outside the documented protection gaps",
     "freeze": "all hbcored processes on the owner frozen, then resumed; never two owners in the switch's capture",
     "flush": "`nft flush ruleset` on the owner, followed by a freeze one second later",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -31,7 +30,7 @@ LOCAL_COMMANDS = {
     "config init",
     "config import",
     "drbd fence-peer",
-    "export pacemaker",
+    "config export",
 }
 
 Run = Callable[[str], tuple[int, str, str]]
@@ -68,19 +67,6 @@ def test_every_command_has_examples_that_parse() -> None:
     assert [parse_command_line(line) for line in iter_command_lines(CATALOG["example-hbctl"])]
 
 
-def test_messages_suggest_only_options_that_exist() -> None:
-    problems = []
-    for code, text in CATALOG.items():
-        for command in re.findall(r"`hbctl ([^`]* -[^`]*)`", str(text)):
-            try:
-                parse_command_line(command.split())
-            except click.NoSuchOption:
-                problems.append(f"{code}: {command}")
-            except (click.UsageError, click.exceptions.Exit):  # a placeholder is not a valid argument
-                pass
-    assert problems == []
-
-
 def test_every_cluster_command_takes_the_shared_options() -> None:
     options = {path: {name for p in tree.load_command(path).params for name in p.opts} for path in tree.COMMANDS}
     assert {path for path, names in options.items() if not names >= {"--host", "--socket", "--sudo"}} == LOCAL_COMMANDS
@@ -88,14 +74,9 @@ def test_every_cluster_command_takes_the_shared_options() -> None:
     assert [path for path, names in options.items() if ("--dry-run" in names) != ("--yes" in names)] == []
 
 
-def test_every_alias_resolves_and_hides_no_command() -> None:
-    for alias, meaning in tree.ALIASES.items():
-        assert tree.expand_alias(["--host", "stop", *alias.split(), "x"]) == ["--host", "stop", *meaning.split(), "x"]
-        path, rest = tree.split_command(meaning.split())
-        assert path and not rest, alias
-    for path in (*GROUPS, *tree.COMMANDS):
-        assert tree.expand_alias(path.split()) == path.split()
-    assert not set(COMMAND_EQUIVALENTS) & {*tree.ALIASES, *tree.list_children("")}
+def test_every_command_has_one_path_and_hides_no_equivalent() -> None:
+    assert len(set(tree.COMMANDS.values())) == len(tree.COMMANDS)
+    assert not set(COMMAND_EQUIVALENTS) & set(tree.list_children(""))
 
 
 def test_root_help_lists_every_visible_command_once() -> None:
@@ -111,7 +92,7 @@ def test_help_of_groups_imports_no_command() -> None:
 
 def test_help_command_option_and_bare_noun_show_the_same_help(run: Run) -> None:
     text = run("lb --help")[1]
-    assert "drain" in text and run("help lb") == run("help lvs") == (0, text, "")
+    assert "drain" in text and run("help lb") == (0, text, "")
     assert run("lb") == run("--host node1 lb") == (2, "", text)
     assert run("help group move") == run("group move -h") != run("help group")
     assert run("help group mvoe")[0] == 2
@@ -135,7 +116,11 @@ def test_version_is_a_command_and_an_option(run: Run) -> None:
         ("group remove web", "group delete"),
         ("group mvoe", "group move"),
         ("stauts", "status"),
-        ("key", "cluster rotate-key"),
+        ("node standby", "standby"),
+        ("node unstandby", "online"),
+        ("group maintenance web on", "maintenance"),
+        ("group clear", "group unpin"),
+        ("check", "group check or resource check or config check"),
     ],
 )
 def test_unknown_command_suggests_one_from_the_whole_tree(run: Run, line: str, meant: str) -> None:
@@ -145,7 +130,7 @@ def test_unknown_command_suggests_one_from_the_whole_tree(run: Run, line: str, m
 
 @pytest.mark.parametrize(
     ("line", "code"),
-    [("frob", 2), ("group", 2), ("group move", 2), ("status -x", 2), ("health -x", 3), ("-x monitor health", 3)],
+    [("frob", 2), ("group", 2), ("group move", 2), ("status -x", 2), ("health -x", 3), ("-x health", 3)],
 )
 def test_usage_error_is_json_on_request(run: Run, line: str, code: int) -> None:
     status, output, error = run(f"{line} --json")

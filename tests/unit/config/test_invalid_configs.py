@@ -1,4 +1,4 @@
-"""Test that `hbctl check` reports each entry of `INVALID_CONFIGS` once, with the expected line and text."""
+"""Test that `hbctl config check` reports each entry of `INVALID_CONFIGS` once, with the expected line and text."""
 
 from __future__ import annotations
 

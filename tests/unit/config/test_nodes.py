@@ -1,6 +1,6 @@
 """Test configurations of up to 32 nodes: witnesses, preference order and ucast lines.
 
-The tests write real files and load them as `hbctl check` does.
+The tests write real files and load them as `hbctl config check` does.
 """
 
 from __future__ import annotations

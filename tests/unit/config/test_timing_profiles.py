@@ -1,6 +1,6 @@
 """Test timing profiles, times split between ha.cf and hbcore.yaml, and guard modes.
 
-Every value that `hbctl check` suggests in an error must itself be accepted.
+Every value that `hbctl config check` suggests in an error must itself be accepted.
 """
 
 from __future__ import annotations

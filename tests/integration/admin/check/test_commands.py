@@ -1,4 +1,4 @@
-"""`hbctl check` inspects the programs of health checks and hooks on the node."""
+"""`hbctl config check` inspects the programs of health checks and hooks on the node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test that `hbctl check` reports resources that could harm a host or its data.
+"""Test that `hbctl config check` reports resources that could harm a host or its data.
 
 The command runs in a network namespace against the installed OCF agents, and is judged by its output and exit code.
 """
@@ -18,14 +18,14 @@ from hbcore.config.load import load_config
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
-CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "check", "--node", "node1"]
+CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "config", "check", "--node", "node1"]
 VIP_AS_PRIMARY = "ip addr add 192.168.100.100/24 dev eth0\n"
 REAL_SERVER = "ip addr add 192.168.100.11/24 dev eth0\nip addr add 192.168.100.100/32 dev lo\n"
 SET_ARP_IGNORE = "echo 1 >/proc/sys/net/ipv4/conf/%s/arp_ignore\n"
 
 
 def run_check(directory: Path, host_setup: str = "") -> list[str]:
-    """Run `hbctl check` on node1 after the shell commands `host_setup`, and return its errors and warnings."""
+    """Run `hbctl config check` on node1 after the shell commands `host_setup`, and return its errors and warnings."""
     setup = "hostname node1\nip link add eth0 type veth peer name eth1\nip link set eth0 up\n"
     script = f'PATH="$PATH:/usr/sbin:/sbin"\n{setup}{host_setup}exec "$@"'
     argv = ["unshare", "-Urn", "--uts", "sh", "-ec", script, "sh", *CHECK, str(directory)]
@@ -64,7 +64,7 @@ def test_local_vip_that_is_not_a_primary_address_is_accepted(tmp_path: Path, mac
 @pytest.mark.parametrize("label", ["", " label lo:0"])  # the label that ifconfig sets
 def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Path, label: str) -> None:
     (line,) = run_check(write_single_group(tmp_path, "httpd"), REAL_SERVER.replace("dev lo", f"dev lo{label}"))
-    assert line.startswith("warning: this node has 192.168.100.100 on lo") and "hbctl lb setup-backend" in line
+    assert line.startswith("warning: this node has 192.168.100.100 on lo") and "hbctl lb setup-real-server" in line
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")

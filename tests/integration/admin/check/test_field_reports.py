@@ -1,4 +1,4 @@
-"""Test that `hbctl check` names the cause and the fix for mistakes reported by real administrators.
+"""Test that `hbctl config check` names the cause and the fix for mistakes reported by real administrators.
 
 Each case builds a host in its own namespaces and searches the command's output. The reports are listed in
 docs/reference/heartbeat-cases.md.
@@ -91,7 +91,7 @@ def run_check(folder: Path, host_setup: str) -> str:
         "mount -t sysfs sysfs /sys",
         "hostname node1.xiaofei.com",
         host_setup,
-        f"{sys.executable} -m {HBCTL} check $1",
+        f"{sys.executable} -m {HBCTL} config check $1",
     )
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
     argv = ["unshare", *user, "--net", "--uts", "--mount", "sh", "-c", "\n".join(lines), "sh", str(folder)]

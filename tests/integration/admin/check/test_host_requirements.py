@@ -43,7 +43,7 @@ def run_as_node1(module: str, *arguments: str, net: bool = False) -> subprocess.
 
 
 def run_check(directory: Path, *arguments: str, net: bool = False) -> tuple[int, list[str]]:
-    result = run_as_node1("hbcore.cli.hbctl", "check", str(directory), *arguments, net=net)
+    result = run_as_node1("hbcore.cli.hbctl", "config", "check", str(directory), *arguments, net=net)
     assert result.stderr == ""
     return result.returncode, [
         line for line in result.stdout.splitlines() if ": error: " in line or ": warning: " in line

@@ -1,4 +1,4 @@
-"""`hbctl check` rejects OCF resources that need promotion, judged with the installed resource-agents."""
+"""`hbctl config check` rejects OCF resources that need promotion, judged with the installed resource-agents."""
 
 from __future__ import annotations
 

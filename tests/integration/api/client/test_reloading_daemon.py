@@ -94,7 +94,7 @@ def relay_until_hello_is_answered(client: socket.socket, server_path: Path) -> N
         ("hbctl status", True),
         ("hbctl health", True),
         ("hbtui --json", True),
-        ("hbctl node standby --yes", False),
+        ("hbctl standby --yes", False),
     ],
 )
 def test_only_queries_are_repeated_after_a_disconnect(command: str, is_repeated: bool) -> None:

@@ -80,14 +80,14 @@ def test_edit_of_an_older_version_warns_that_it_undoes_a_command(place: Path) ->
 
 def test_exported_directory_is_applied_without_authkeys_or_deletions(place: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
-    assert hbctl(place, "config", "export", str(copy))["changed"]
+    assert hbctl(place, "config", "save", str(copy))["changed"]
     assert sorted(path.name for path in copy.iterdir()) == ["ha.cf", "haresources", "hbcore.yaml"]
     assert (copy / "haresources").stat().st_mode & 0o077 == 0
     assert not hbctl(place, "config", "apply", str(copy))["changed"]
     (copy / "hbcore.yaml").unlink()
     (copy / "authkeys").write_text("auth 1\n1 sha256 other\n")
     (copy / "ha.cf").write_text(text := BASE["ha.cf"].replace("500ms", "2 # slow"))
-    assert hbctl(place, "config", "export", str(copy))["error"]["code"] == "export-exists"
+    assert hbctl(place, "config", "save", str(copy))["error"]["code"] == "export-exists"
     result = hbctl(place, "config", "apply", str(copy))
     assert list(result["files"]) == ["ha.cf"] and "apply-authkeys" in [item["code"] for item in result["findings"][""]]
     assert [(place / name).read_text() for name in ("ha.cf", "authkeys", "hbcore.yaml")] == [
@@ -150,7 +150,7 @@ def test_history_marks_the_intermediate_step_of_a_timing_change(place: Path) -> 
 
 
 def test_check_gives_a_verdict_or_the_errors_first(place: Path) -> None:
-    valid = run_module("hbcore.cli.hbctl", ["check", str(place), "--node", "node2"])
+    valid = run_module("hbcore.cli.hbctl", ["config", "check", str(place), "--node", "node2"])
     assert valid.returncode == 0 and valid.stdout.splitlines()[-1].startswith(f"{place}: ")
     (place / "ha.cf").write_text(BASE["ha.cf"] + "deadtime 500ms\n")
     (place / "hbcore.yaml").write_text("schema: 1\nguard: never\n")

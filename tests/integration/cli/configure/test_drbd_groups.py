@@ -38,7 +38,7 @@ def load(directory: Path) -> ClusterConfig:
 
 
 def test_check_fails_without_the_tools(directory: Path) -> None:
-    result = run_module("hbcore.cli.hbctl", ["check", str(directory), "--json"])
+    result = run_module("hbcore.cli.hbctl", ["config", "check", str(directory), "--json"])
     findings = [(item["severity"], item["code"]) for item in map(json.loads, result.stdout.splitlines())]
     assert result.returncode == 1 and ("error", "drbd-tool-missing") in findings, result
 

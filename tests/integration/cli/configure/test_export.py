@@ -1,4 +1,4 @@
-"""`hbctl export pacemaker`: the files that it writes, and what it prints."""
+"""`hbctl config export pacemaker`: the files that it writes, and what it prints."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ groups: {10.0.0.100: {resources: {httpd: {params: {token_file: secrets/key}}}}}"
 
 
 def run(config_dir: Path, output: Path, *options: str) -> int:
-    return hbctl.main(["export", "pacemaker", "--config", str(config_dir), "--output", str(output), *options])
+    return hbctl.main(["config", "export", "pacemaker", "--config", str(config_dir), "--output", str(output), *options])
 
 
 def test_secrets_are_only_in_private_files_in_the_format_of_cibsecret(

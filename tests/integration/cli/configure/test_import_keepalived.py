@@ -76,7 +76,9 @@ class Importer:
             sources.append(f"lb{number}={path}")
         output = self.directory / "new/ha.d"
         peer = ("--peer", "lb2") if len(texts) == 1 else ()
-        code = hbctl.main(["import", "keepalived", *sources, "--output", str(output), "--json", *peer, *options])
+        code = hbctl.main(
+            ["config", "import", "keepalived", *sources, "--output", str(output), "--json", *peer, *options]
+        )
         printed = self.capsys.readouterr().out
         written = {path.name: path.read_text() for path in output.glob("*")}
         assert output.parent.exists() is (code == 0)
@@ -171,7 +173,7 @@ def test_published_file_imports_passes_check_and_matches_its_facts(run: Importer
     outcome = run(use_stubs((CASES / f"{name}.conf").read_text()))
     groups = outcome.config.groups
     if all(resource.agent != "ocf" for group in groups for resource in group.resources):
-        assert hbctl.main(["check", str(outcome.directory)]) == 0, run.capsys.readouterr().out
+        assert hbctl.main(["config", "check", str(outcome.directory)]) == 0, run.capsys.readouterr().out
     units = [facts["instances"]] if facts["sync_groups"] else [[one] for one in facts["instances"]]
     for group, members in zip(groups, units, strict=True):
         assert group.prefer == ("lb1", "lb2") and not group.exclusive
@@ -214,7 +216,7 @@ def test_published_file_imports_passes_check_and_matches_its_facts(run: Importer
 @pytest.mark.parametrize("name", ["32-checks-hooks", "34-hooks"])
 def test_published_file_with_ocf_agents_passes_check(run: Importer, name: str) -> None:
     outcome = run(re.sub(r"/etc/keepalived/\w+\.sh", "/bin/true", (CASES / f"{name}.conf").read_text()))
-    assert hbctl.main(["check", str(outcome.directory)]) == 0, run.capsys.readouterr().out
+    assert hbctl.main(["config", "check", str(outcome.directory)]) == 0, run.capsys.readouterr().out
 
 
 # -- Priorities and checks ---------------------------------------------------------------------------------------------
@@ -502,14 +504,17 @@ def test_nodes_that_disagree_are_refused(run: Importer, other: str, code: str) -
 def test_existing_configuration_is_not_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "ldirectord.cf").write_text("mine")
     source = f"lb1={CASES / '18-plain.conf'}"
-    assert hbctl.main(["import", "keepalived", source, "--peer", "lb2", "--output", str(tmp_path), "--json"]) == 1
+    assert (
+        hbctl.main(["config", "import", "keepalived", source, "--peer", "lb2", "--output", str(tmp_path), "--json"])
+        == 1
+    )
     assert json.loads(capsys.readouterr().out)["error"]["code"] == "init-exists"
     assert os.listdir(tmp_path) == ["ldirectord.cf"] and (tmp_path / "ldirectord.cf").read_text() == "mine"
 
 
 @pytest.mark.parametrize("words", ["lb1=x", "x --peer lb2", "lb1=x lb2=y --peer lb3", "lb1=x --peer LB1"])
 def test_incomplete_node_list_is_a_usage_error(tmp_path: Path, words: str) -> None:
-    assert hbctl.main(["import", "keepalived", *words.split(), "--output", str(tmp_path)]) == 2
+    assert hbctl.main(["config", "import", "keepalived", *words.split(), "--output", str(tmp_path)]) == 2
 
 
 # -- Virtual servers ---------------------------------------------------------------------------------------------------

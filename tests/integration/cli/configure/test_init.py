@@ -1,4 +1,4 @@
-"""Test that `hbctl config init` turns its options and the host's network into files that pass `hbctl check`.
+"""Test that `hbctl config init` turns its options and the host's network into files that pass `hbctl config check`.
 
 Each command runs in its own namespaces, with interfaces, a route and a hostname.
 """
@@ -56,7 +56,7 @@ def read_directives(path: Path) -> list[str]:
 
 
 def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
-    result = hbctl("init", str(place), *BASIC_ARGS)
+    result = hbctl("config", "init", str(place), *BASIC_ARGS)
     assert (result.returncode, result.stderr) == (0, "")
     assert read_directives(place / "ha.cf") == [
         "logfile /var/log/ha-log",
@@ -74,7 +74,7 @@ def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
     for name in ("ha.cf", "authkeys", "haresources"):
         text = (place / name).read_text()
         assert text.count("# ") >= 2 and "{" not in text and max(map(len, text.splitlines())) <= 100
-    checked = hbctl("check", str(place))
+    checked = hbctl("config", "check", str(place))
     assert checked.returncode == 0 and "warning" not in checked.stdout and checked.stderr == ""
     secret = key.split()[2]
     assert secret not in result.stdout + checked.stdout
@@ -86,14 +86,14 @@ def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
 def test_each_run_generates_a_new_key(tmp_path: Path) -> None:
     keys = set()
     for name in ("a", "b"):
-        assert hbctl("init", str(tmp_path / name), "--peer", "node2").returncode == 0
+        assert hbctl("config", "init", str(tmp_path / name), "--peer", "node2").returncode == 0
         keys.add(read_directives(tmp_path / name / "authkeys")[1])
     assert len(keys) == 2
 
 
 def test_peer_addresses_generate_ucast_lines_for_both_nodes(place: Path) -> None:
     args = ("--peer", "node2", "--peer-address", "192.168.100.12", "--peer-address", "10.0.0.2")
-    assert hbctl("init", str(place), *args).returncode == 0
+    assert hbctl("config", "init", str(place), *args).returncode == 0
     assert [line for line in read_directives(place / "ha.cf") if line.startswith("ucast")] == [
         "ucast eth0 192.168.100.11",
         "ucast eth0 192.168.100.12",
@@ -104,12 +104,12 @@ def test_peer_addresses_generate_ucast_lines_for_both_nodes(place: Path) -> None
 
 
 def test_three_nodes_and_a_witness_are_configured(place: Path) -> None:
-    result = hbctl("init", str(place), *BASIC_ARGS, "--peer", "node3", "--witness", "arbiter")
+    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--peer", "node3", "--witness", "arbiter")
     assert result.returncode == 0 and "config copy root@node2 root@node3 root@arbiter" in result.stdout
     config = load_config(place).config
     assert config is not None
     assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
-    again = hbctl("init", str(place), *BASIC_ARGS)
+    again = hbctl("config", "init", str(place), *BASIC_ARGS)
     assert again.returncode == 1 and "hbcore.yaml, which may be in use" in again.stderr
 
 
@@ -121,7 +121,17 @@ def test_profile_and_group_name_are_written_to_hbcore_yaml(place: Path) -> None:
 
 
 def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
-    result = hbctl("init", str(tmp_path / "new" / "ha.d"), "--peer", "node2", "--device", "eth0", "--device", "eth1")
+    result = hbctl(
+        "config",
+        "init",
+        str(tmp_path / "new" / "ha.d"),
+        "--peer",
+        "node2",
+        "--interface",
+        "eth0",
+        "--interface",
+        "eth1",
+    )
     assert result.returncode == 0 and "no groups are defined" in result.stdout
     assert read_directives(tmp_path / "new" / "ha.d" / "haresources") == []
     assert "node1 192.168.1.100/24/eth0 httpd" in (tmp_path / "new" / "ha.d" / "haresources").read_text()
@@ -129,7 +139,7 @@ def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
 
 
 def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
-    result = hbctl("init", str(place), *BASIC_ARGS, "--json")
+    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--json")
     report = json.loads(result.stdout)
     names = ("ha.cf", "authkeys", "haresources", "hbcore.yaml", "tunnel.key")
     assert sorted(report["files"]) == sorted(str(place / name) for name in names)
@@ -148,7 +158,7 @@ def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
 @pytest.mark.parametrize("name", ["ha.cf", "authkeys", "haresources"])
 def test_existing_file_is_not_overwritten(place: Path, name: str) -> None:
     (place / name).symlink_to("nowhere")  # a dangling symlink also counts as an existing file
-    result = hbctl("init", str(place), *BASIC_ARGS)
+    result = hbctl("config", "init", str(place), *BASIC_ARGS)
     assert result.returncode == 1 and f"{place} already contains {name}" in result.stderr
     assert {p.name for p in place.iterdir()} == {"resource.d", name}
 
@@ -159,7 +169,7 @@ USAGE_ERRORS: dict[tuple[str, ...], str] = {
     ("--peer", "192.168.100.12"): "--peer: 192.168.100.12 is an address",
     ("--peer", "node2", "--address", "192.168.100.300"): "--address: 192.168.100.300 is not a valid address",
     ("--peer", "node2", "--address", "172.16.0.1"): "ADDRESS/MASK/DEVICE",
-    ("--peer", "node2", "--device", "eth7"): "no interface eth7 (available: eth0, eth1)",
+    ("--peer", "node2", "--interface", "eth7"): "no interface eth7 (available: eth0, eth1)",
     ("--peer", "node2", "--peer-address", "172.16.0.1"): "is not in a local subnet",
     ("--peer", "node2", "--ping", "router"): "--ping: router is not a valid IPv4 address",
     ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not a valid script name",
@@ -175,7 +185,7 @@ RUN_EACH_INIT = """
 import json, sys
 from hbcore.cli.hbctl import main
 for words in json.loads(sys.argv[1]):
-    print(main(["init", *words]), file=sys.stderr)
+    print(main(["config", "init", *words]), file=sys.stderr)
 """
 
 
@@ -204,23 +214,25 @@ def test_invalid_options_are_reported_and_leave_no_files(tmp_path: Path) -> None
 
 
 def test_host_without_a_route_needs_device_option_and_gets_a_warning(tmp_path: Path) -> None:
-    without_device = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", machine=NO_ROUTE_SETUP)
-    assert without_device.returncode == 2 and "--device (available: eth0, eth1)" in without_device.stderr
-    result = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", "--device", "eth1", machine=NO_ROUTE_SETUP)
+    without_device = hbctl("config", "init", str(tmp_path / "ha.d"), "--peer", "node2", machine=NO_ROUTE_SETUP)
+    assert without_device.returncode == 2 and "--interface (available: eth0, eth1)" in without_device.stderr
+    result = hbctl(
+        "config", "init", str(tmp_path / "ha.d"), "--peer", "node2", "--interface", "eth1", machine=NO_ROUTE_SETUP
+    )
     assert result.returncode == 0 and "(protection gap H3)" in result.stdout
     assert "No gateway was found" in (tmp_path / "ha.d" / "ha.cf").read_text()
 
 
 def test_unwritable_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    result = hbctl("init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
+    result = hbctl("config", "init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
     assert result.returncode == 1 and "Cannot write" in result.stderr and str(tmp_path / "file") in result.stderr
 
 
 @pytest.mark.parametrize("witness", [(), ("--witness", "node3")])
 def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, ...]) -> None:
     (place / "resource.d/httpd").rename(place / "resource.d/ledger")
-    result = hbctl("init", str(place), *BASIC_ARGS[:-1], "ledger", *witness)
+    result = hbctl("config", "init", str(place), *BASIC_ARGS[:-1], "ledger", *witness)
     assert (result.returncode, result.stderr) == (0, "")
     config = load_config(place, None).config
     assert config is not None and config.auto_failback

@@ -34,7 +34,7 @@ HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
 
 
 def drill(directory: Path, *args: str) -> subprocess.CompletedProcess[str]:
-    return run_module("hbcore.cli.hbctl", ["drill", "--config", str(directory), *args])
+    return run_module("hbcore.cli.hbctl", ["simulate", "drill", "--config", str(directory), *args])
 
 
 # -- invalid input -----------------------------------------------------------------------------------------------------
@@ -151,7 +151,7 @@ def test_guard_support_is_probed_on_a_cluster_node(tmp_path: Path) -> None:
     assert load_drill_setup(directory).guard_capable == (not error,) * 2
     assert assumption_codes(directory) == {"drill-guard-unavailable" if error else "drill-guard-verified"}
     drop_net_admin = ["setpriv", "--bounding-set=-net_admin"]  # root, but unable to install the guard
-    argv = [*drop_net_admin, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
+    argv = [*drop_net_admin, *HBCTL, "simulate", "drill", "--config", str(directory), "--seeds", "1"]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
     assert "Simulated without the kernel guard" in result.stdout and "EPERM" in result.stdout
 
@@ -224,7 +224,7 @@ def test_report_warns_if_no_takeover_occurred(tmp_path: Path) -> None:
 
 
 def test_killed_worker_is_reported(tmp_path: Path) -> None:
-    argv = [*HBCTL, "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1000"]
+    argv = [*HBCTL, "simulate", "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1000"]
     with subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
         deadline = time.monotonic() + 60
@@ -238,7 +238,7 @@ def test_killed_worker_is_reported(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_output_write_error_is_one_line_and_ascii_stdout_works(tmp_path: Path) -> None:
-    argv = [*HBCTL, "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1"]
+    argv = [*HBCTL, "simulate", "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1"]
     with open("/dev/full", "w") as full:
         result = subprocess.run(
             argv, cwd=ROOT, stdout=full, stderr=subprocess.PIPE, text=True, timeout=120, check=False
@@ -285,7 +285,7 @@ def start_long_drill(directory: Path) -> tuple[subprocess.Popen[str], list[int],
     Returns:
         The process, the PIDs of its workers, and the pty that shows its progress.
     """
-    argv = [*HBCTL, "drill", "--config", str(directory), "--seeds", "100000"]
+    argv = [*HBCTL, "simulate", "drill", "--config", str(directory), "--seeds", "100000"]
     screen, terminal = pty.openpty()
     process = subprocess.Popen(
         argv, cwd=ROOT, stdout=subprocess.PIPE, stderr=terminal, text=True, start_new_session=True
@@ -360,6 +360,7 @@ def test_invariant_violation_is_reported_concisely(tmp_path: Path) -> None:
         sys.executable,
         "-c",
         HBCTL_WITH_BUG,
+        "simulate",
         "drill",
         "--config",
         str(write_config(tmp_path / "ha.d", BASE)),

@@ -40,7 +40,7 @@ def list_files(root: Path) -> set[str]:
 
 
 def test_legacy_commands_are_installed_at_heartbeats_paths_and_work(served: ServerThread, tmp_path: Path) -> None:
-    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--json")
+    result = served.hbctl("system", "install", "compat", "--prefix", str(tmp_path), "--json")
     assert result.returncode == 0 and {*json.loads(result.stdout)["installed"]} == {
         str(tmp_path / p) for p in LEGACY_PATHS | {ENTRY_POINT}
     }
@@ -66,10 +66,10 @@ def test_install_is_idempotent_and_remove_keeps_other_files(served: ServerThread
         assert (result.returncode, json.loads(result.stdout)["changed"]) == (0, changed)
     user_file = tmp_path / "usr/share/heartbeat/my-own"
     user_file.write_text("x")
-    assert served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove").returncode == 0
+    assert served.hbctl("system", "install", "compat", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert list_files(tmp_path) == {"usr/share/heartbeat/my-own"}
     assert not (tmp_path / "usr/local/lib/hbtui").exists()
-    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove", "--json")
+    result = served.hbctl("system", "install", "compat", "--prefix", str(tmp_path), "--remove", "--json")
     assert (result.returncode, json.loads(result.stdout)["changed"]) == (0, False)
 
 
@@ -85,14 +85,14 @@ def test_existing_heartbeat_file_is_neither_replaced_nor_removed(
         existing.symlink_to("/usr/libexec/heartbeat/cl_status")
     else:
         existing.mkdir()
-    result = served.hbctl("install-compat", "--prefix", str(tmp_path))
+    result = served.hbctl("system", "install", "compat", "--prefix", str(tmp_path))
     assert result.returncode == 1 and str(existing) in result.stderr
     assert not (tmp_path / "usr/share").exists() and not (tmp_path / ENTRY_POINT).exists()
-    served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove")
+    served.hbctl("system", "install", "compat", "--prefix", str(tmp_path), "--remove")
     assert os.path.lexists(existing)
 
 
 def test_unwritable_prefix_is_reported(served: ServerThread, tmp_path: Path) -> None:
     (tmp_path / "usr").write_text("a file")
-    result = served.hbctl("install-compat", "--prefix", str(tmp_path))
+    result = served.hbctl("system", "install", "compat", "--prefix", str(tmp_path))
     assert result.returncode == 1 and "Cannot write" in result.stderr and "Traceback" not in result.stderr

@@ -356,17 +356,17 @@ def test_command_prints_rules_from_the_configuration_and_reports_errors(tmp_path
     config_dir = tmp_path / "ha.d"
     shutil.copytree(ROOT / "hbcore/lab/ha.d", config_dir)
     (config_dir / "authkeys").chmod(0o600)
-    result = hbctl("firewall", "--config", str(config_dir), "--json")
+    result = hbctl("system", "firewall", "--config", str(config_dir), "--json")
     assert result.returncode == 0, result.stderr
     assert f"ip daddr {GROUP} udp dport 694" in json.loads(result.stdout)["nftables"][0]
-    text = hbctl("firewall", "--config", str(config_dir)).stdout
+    text = hbctl("system", "firewall", "--config", str(config_dir)).stdout
     assert "# nftables" in text and "# ufw\nufw allow in on eth0" in text
     ha_cf = (config_dir / "ha.cf").read_text()
     (config_dir / "ha.cf").write_text(ha_cf + "mcast eth0\n")
-    result = hbctl("firewall", "--config", str(config_dir))
+    result = hbctl("system", "firewall", "--config", str(config_dir))
     assert result.returncode == 1 and "ha.cf:6: " in result.stderr
     (config_dir / "ha.cf").write_text(re.sub(r"(?m)^mcast .*$", "serial /dev/ttyS0", ha_cf))
-    result = hbctl("firewall", "--config", str(config_dir))
+    result = hbctl("system", "firewall", "--config", str(config_dir))
     assert (result.returncode, result.stdout) == (
         0,
         "# Heartbeats use only serial links, so no firewall rules are needed.\n",

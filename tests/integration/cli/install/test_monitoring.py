@@ -27,7 +27,7 @@ METRICS = {code.removeprefix("metric-") for code in CATALOG if code.startswith("
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     prefix = tmp_path_factory.mktemp("root")
-    result = hbctl("install-monitoring", "--prefix", str(prefix))
+    result = hbctl("system", "install", "monitoring", "--prefix", str(prefix))
     assert result.returncode == 0 and "systemctl enable --now hbtui-metrics.timer" in result.stdout, result.stderr
     return prefix
 
@@ -36,8 +36,8 @@ def test_all_files_are_installed_without_placeholders_and_can_be_removed(install
     files = [path for path in installed.rglob("*") if path.is_file()]
     assert {path.name for path in files} == {*MONITORING_UNITS, *MONITORING_TEMPLATES}
     assert [path for path in files if re.search("@[A-Z]+@", path.read_text())] == []
-    assert hbctl("install-monitoring", "--prefix", str(tmp_path)).returncode == 0
-    assert hbctl("install-monitoring", "--prefix", str(tmp_path), "--remove").returncode == 0
+    assert hbctl("system", "install", "monitoring", "--prefix", str(tmp_path)).returncode == 0
+    assert hbctl("system", "install", "monitoring", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file() or path.name == "hbtui"] == []
 
 

@@ -26,7 +26,7 @@ PAGES = ("man8/hbctl.8", "man8/hbcored.8", "man5/hbcore-ha.cf.5")
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     prefix = tmp_path_factory.mktemp("root")
-    result = hbctl("install-service", "--prefix", str(prefix))
+    result = hbctl("system", "install", "service", "--prefix", str(prefix))
     assert result.returncode == 0 and "hbctl cluster start" in result.stdout, result.stderr
     return prefix
 
@@ -61,7 +61,7 @@ def test_unit_has_the_settings_that_keep_services_running(installed: Path) -> No
 @pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("unit", [UNIT, PACEMAKER])
 def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
-    result = hbctl("install-service", "--pacemaker", "--prefix", str(installed))
+    result = hbctl("system", "install", "service", "--pacemaker", "--prefix", str(installed))
     assert result.returncode == 0 and "enable --now hbtui-pacemaker" in result.stdout, result
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / unit)]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
@@ -70,11 +70,11 @@ def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
 
 
 def test_print_option_shows_the_files_without_installing_them(installed: Path) -> None:
-    result = hbctl("install-service", "--print", "--prefix", "/nowhere", "--json")
+    result = hbctl("system", "install", "service", "--print", "--prefix", "/nowhere", "--json")
     files = json.loads(result.stdout)
     assert files["/" + UNIT] == (installed / UNIT).read_text()
     assert "/var/log/ha-log" in files["/etc/logrotate.d/hbcored"]
-    assert hbctl("install-service", "--print").stdout.startswith(f"# /{UNIT}\n")
+    assert hbctl("system", "install", "service", "--print").stdout.startswith(f"# /{UNIT}\n")
     assert not Path("/nowhere").exists()
 
 
@@ -82,14 +82,14 @@ def test_foreign_unit_file_is_not_overwritten(tmp_path: Path) -> None:
     existing = tmp_path / UNIT
     existing.parent.mkdir(parents=True)
     existing.write_text("[Unit]\nDescription=mine\n")
-    result = hbctl("install-service", "--prefix", str(tmp_path))
+    result = hbctl("system", "install", "service", "--prefix", str(tmp_path))
     assert result.returncode == 1 and str(existing) in result.stderr
     assert not (tmp_path / "usr").exists()
 
 
 def test_remove_deletes_all_installed_files(tmp_path: Path) -> None:
-    assert hbctl("install-service", "--prefix", str(tmp_path)).returncode == 0
-    assert hbctl("install-service", "--prefix", str(tmp_path), "--remove").returncode == 0
+    assert hbctl("system", "install", "service", "--prefix", str(tmp_path)).returncode == 0
+    assert hbctl("system", "install", "service", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
 
 

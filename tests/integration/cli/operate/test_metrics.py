@@ -149,7 +149,7 @@ def test_missing_daemon_is_exported_as_hbcore_up_0(runtime: Path) -> None:
 
 @contextmanager
 def run_exporter(served: ServerThread, address: str = "127.0.0.1:0") -> Iterator[tuple[str, str]]:
-    """Run `hbctl monitor metrics --listen`, and yield its URL and its stderr up to that URL."""
+    """Run `hbctl metrics --listen`, and yield its URL and its stderr up to that URL."""
     argv = [*HBCTL, "metrics", "--listen", address]
     with subprocess.Popen(argv, env=served.env, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None

@@ -512,7 +512,7 @@ async def watch_survives_a_recreated_interface() -> None:
 
 @case
 async def probe_is_answered_unless_arp_ignore_is_8() -> None:
-    """A probe from the base address is answered unless arp_ignore is 8, about which `hbctl check` warns."""
+    """A probe from the base address is answered unless arp_ignore is 8, about which `hbctl config check` warns."""
     async with local_host() as host:
         host.add_base_address()
         host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")

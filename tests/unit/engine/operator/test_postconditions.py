@@ -20,7 +20,7 @@ from tests.support.engine.single_node import owner_node
 from tests.support.paths import ROOT
 
 # Commands with --dry-run that change only the host, or need Pacemaker. Any other is in the table of postconditions.
-HOST_ONLY = {"lb setup-backend", *(f"system install {name}" for name in tree.list_children("system install"))}
+HOST_ONLY = {"lb setup-real-server", *(f"system install {name}" for name in tree.list_children("system install"))}
 PACEMAKER_ONLY = {"group ban", "group promote", "group unmanage", "group manage"}
 
 
