@@ -3,7 +3,7 @@
 Both backends use `event_log` and `store`. `event_log` has the recent events and writes them to the log.
 `store` writes status changes and events, which the API method "history" returns to hbctl and the TUI.
 
-`recorder` captures the input and output of every engine step for `hbctl replay` (docs/decisions/0029).
+`recorder` captures the input and output of every engine step for `hbctl replay`.
 `recording_format` encodes and decodes those files, and `recording_retention` decides which of them to keep.
 
 `quota` divides disk space between history and recordings. Both write from background threads, so a slow or full disk

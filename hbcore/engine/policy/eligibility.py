@@ -186,7 +186,7 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
 def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only an operator has confirmed that the group's lost owner is off, which a probe can disprove.
 
-    See docs/decisions/0018.
+    See docs/decisions/0003, point 4.
     """
     confirmations = (state.overrides.get("off", peer.name) for peer in state.silent_holders(group, now_ns))
     return any(off is not None and off.value and off.by not in state.config.nodes for off in confirmations)

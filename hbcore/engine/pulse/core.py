@@ -430,7 +430,7 @@ class PulseCore:
 
         The node that owns no group follows; if both or neither do, the one with the higher index follows. The follower
         wakes up only once to receive and send. The owner gets an echo right after each heartbeat, so its lease survives
-        two consecutive losses (docs/decisions/0024-idle-cpu-usage.md).
+        two consecutive losses.
         """
         if len(self.peers) != 1 or self.handover.is_rate_raised(self._last_sent_ns):
             return False

@@ -1,4 +1,4 @@
-"""An idle pulse wakes up only for heartbeats (docs/decisions/0024-idle-cpu-usage.md)."""
+"""An idle pulse wakes up only for heartbeats."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
     python -m tests.tools.soak.guard
 
-All figures come from one run in a private network namespace. docs/decisions/0004-kernel-guard.md interprets them.
+All figures come from one run in a private network namespace.
 """
 
 from __future__ import annotations
