@@ -17,9 +17,10 @@ from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from tests.support.paths import ROOT
 from tests.tools import translations
 
-# In backquotes, at the start of a line or in a unit file, up to the end of the command.
-CITATION = re.compile(r"(?:`hbctl ([^`]+)`|(?:^ *(?:\$ |sudo )?hbctl|@HBCTL@) (.+))", re.MULTILINE)
-END_OF_COMMAND = re.compile(r"\s[#|&>]|[;\"']")
+QUOTED = re.compile(r"`hbctl ([^`]+)`")
+CODE = re.compile(r"^```.*?^```|^(?:    |Exec)[^\n]*", re.MULTILINE | re.DOTALL)  # code blocks, and lines of a unit file
+COMMAND_IN_CODE = re.compile(r"(?:^ *(?:\$ |sudo )?hbctl|@HBCTL@) (.+)", re.MULTILINE)
+END_OF_COMMAND = re.compile(r"\s[#&>]|[|;\"']")
 PLACEHOLDER = re.compile(r"[A-Z{\[.…]")
 
 
@@ -42,7 +43,7 @@ def iter_texts() -> Iterator[tuple[str, str]]:
     for code, entry in translations.read_po().items():
         yield f"{code} (Chinese)", entry.chinese
     for name, equivalent in COMMAND_EQUIVALENTS.items():
-        yield name, f"{equivalent.replacement}\n{equivalent.remark}"
+        yield name, f"`{equivalent.replacement}` {equivalent.remark}"
     for cause in CAUSES.values():
         yield cause.kind, f"`hbctl {cause.command}`"
     for path in (ROOT / "hbcore/admin/install/templates").iterdir():
@@ -54,9 +55,10 @@ def iter_texts() -> Iterator[tuple[str, str]]:
 def test_cited_commands_and_options_exist() -> None:
     problems = []
     for origin, text in iter_texts():
-        for quoted, whole_line in CITATION.findall(text):
-            if unknown := find_unknown_words(quoted or whole_line):
-                problems.append(f"{origin}: hbctl {quoted or whole_line}: {unknown}")
+        code = "\n".join(CODE.findall(text))
+        for command_line in (*QUOTED.findall(text), *COMMAND_IN_CODE.findall(code)):
+            if unknown := find_unknown_words(command_line):
+                problems.append(f"{origin}: hbctl {command_line}: {unknown}")
     assert problems == []
 
 

@@ -43,7 +43,7 @@ def _render_commands() -> Iterator[str]:
 
 def _render_other_names() -> Iterator[str]:
     yield "## Equivalents for other cluster software"
-    yield "Given one of these names as its command, as in `hbctl crm_mon`, hbctl prints the equivalent."
+    yield "Given one of these names as its command, hbctl prints the equivalent."
     yield _render_table(
         ("Name", "Software", "Equivalent", "Notes"),
         ((f"`{name}`", it.software, f"`{it.replacement}`", it.remark) for name, it in COMMAND_EQUIVALENTS.items()),
