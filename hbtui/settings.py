@@ -25,29 +25,6 @@ from hbcore.messages import format_message
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
 DIRECTIVES = ("theme", "glyphs", "key", "cluster")
-# Former directives and key IDs. They are rejected, and the error names the replacement.
-_RENAMED = {
-    "colours": "theme",
-    "group.takeover": "node.takeover",
-    "ui.links": "tab.network",
-    "ui.servers": "tab.load-balancer",
-    "ui.events": "events.related",
-    "pane.nodes": "tab.overview",
-    "pane.groups": "tab.overview",
-    "pane.detail": "overview.details",
-    "pane.events": "tab.events",
-    "pane.protection": "tab.risks",
-    "demo.power": "demo.power_off",
-    "demo.ping": "demo.ping_off",
-    "ui.rules": "ui.overrides",
-    "ui.ran": "ui.log",
-    "ui.fleet": "ui.clusters",
-    "past.before": "history.previous",
-    "past.after": "history.next",
-    "past.trouble": "history.previous_problem",
-    "past.next_trouble": "history.next_problem",
-    "past.live": "history.live",
-}
 
 
 class TuiSettings(Struct):
@@ -124,8 +101,6 @@ def _apply_directive(settings: TuiSettings, tokens: list[str], action_ids: Seque
 
 
 def _find_closest_match(name: str, candidates: Sequence[str]) -> str:
-    if _RENAMED.get(name) in candidates:
-        return _RENAMED[name]
     return next(iter(difflib.get_close_matches(name, candidates, 1, 0.0)))
 
 

@@ -76,7 +76,8 @@ def order_for_stop(names: Sequence[str], definitions: Sequence[GroupDef]) -> Ite
     Within a batch, later groups come first: of two groups that keep apart, the later one would move to the freed node.
     """
     dependents = {
-        name: [g.name for g in definitions if g.name in names and name in (*g.after, *g.together)] for name in names
+        name: [g.name for g in definitions if g.name in names and name in (*g.starts_after, *g.runs_with)]
+        for name in names
     }
     sorter = TopologicalSorter(dependents)
     try:

@@ -411,6 +411,7 @@ def _describe_result(
     args = {
         "path": str(path),
         "operation": operation,
+        "action": ocf.ACTIONS.get(operation, operation),
         "output": summary,
         "exit": _format_exit_code(result.exit_code),
         "reason": result.reason,

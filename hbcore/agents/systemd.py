@@ -24,6 +24,7 @@ from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME
+from hbcore.agents.ocf import ACTIONS
 from hbcore.agents.output import summarize_output
 from hbcore.model.events import OperationOutcome
 
@@ -93,7 +94,7 @@ class SystemdDriver:
             async with asyncio.timeout(timeout_s):
                 return await handlers[operation](unit)
         except TimeoutError:
-            args = {"unit": unit, "operation": operation, "seconds": f"{timeout_s:g}"}
+            args = {"unit": unit, "operation": operation, "action": ACTIONS[operation], "seconds": f"{timeout_s:g}"}
             return OperationOutcome.UNKNOWN, "unit-timeout", args
         except DBusError as error:
             return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "reason": str(error.text)}

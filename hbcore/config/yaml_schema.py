@@ -94,7 +94,7 @@ def _build_group() -> Schema:
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
         prefer=_ref("nodes"),
-        takeover=_choice_or_delay(hbcore_yaml.TAKEOVER_CHOICES),
+        failover=_choice_or_delay(hbcore_yaml.TAKEOVER_CHOICES),
         failback=_choice_or_delay(hbcore_yaml.FAILBACK_CHOICES),
         **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
         exclusive=_boolean(),
@@ -108,8 +108,8 @@ def _build_group() -> Schema:
 
 
 def _build_resource() -> Schema:
-    times = dict.fromkeys(hbcore_yaml.POLICY_TIME_KEYS, _ref("duration"))
-    times["monitor"] = {"anyOf": [_ref("duration"), {"const": hbcore_yaml.MONITOR_NEVER}]}
+    times = dict.fromkeys(hbcore_yaml.POLICY_TIME_FIELDS, _ref("duration"))
+    times["monitor_interval"] = {"anyOf": [_ref("duration"), {"const": hbcore_yaml.MONITOR_NEVER}]}
     return _record(
         hbcore_yaml.POLICY_KEYS,
         **times,

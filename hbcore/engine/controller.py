@@ -409,7 +409,7 @@ def _has_move_failed(state: EngineState, group: Group, target: str, now_ns: int)
 
 def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a colocated group serves here, and the groups that it follows run here too and are not asked to move."""
-    primaries = group.definition.together
+    primaries = group.definition.runs_with
     if not primaries or not group.lifecycle.is_serving:
         return False
     return all(

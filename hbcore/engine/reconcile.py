@@ -170,7 +170,7 @@ def resume(state: EngineState, group: Group, now_ns: int) -> None:
     """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
     if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or _is_paused(state, group, now_ns):
         return
-    if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.after):
+    if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.starts_after):
         return
     if clearance.list_obstacles(state, group, now_ns) or replication.find_local_blocker(state, group, now_ns):
         return

@@ -245,10 +245,7 @@ class Hook(Struct, frozen=True):
 
 
 class ResourcePolicy(Struct, frozen=True):
-    """Monitoring, timeouts and failure handling of a resource.
-
-    Each field is named after its option in hbcore.yaml; the parser relies on that.
-    """
+    """Monitoring, timeouts and failure handling of a resource."""
 
     monitor_ns: int = 10 * SECOND  # interval between status checks while running; 0 disables them
     start_ns: int = 60 * SECOND  # timeout of the start operation
@@ -410,7 +407,7 @@ class Resource(Struct, frozen=True):
 
 
 FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]  # see `ClusterConfig.fence_method`
-RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
+RELATIONS = ("runs_with", "never_with", "starts_after")  # the constraint fields of GroupDef
 
 
 class GroupDef(Struct, frozen=True):
@@ -427,9 +424,9 @@ class GroupDef(Struct, frozen=True):
         takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.
         failback: Whether the group returns to its preferred node automatically. None inherits
             `ClusterConfig.auto_failback`.
-        together: Groups that it must run with (see `hbcore.engine.policy.constraints`).
-        apart: Groups whose node it avoids.
-        after: Groups that must be running before it starts.
+        runs_with: Groups that it must run with (see `hbcore.engine.policy.constraints`).
+        never_with: Groups whose node it avoids.
+        starts_after: Groups that must be running before it starts.
         disabled: The first disabled resource and all that follow it. They are not in `resources`, so they never run.
     """
 
@@ -444,9 +441,9 @@ class GroupDef(Struct, frozen=True):
     title: str = ""
     takeover_delay_ns: int = 0
     failback: bool | None = None
-    together: tuple[str, ...] = ()
-    apart: tuple[str, ...] = ()
-    after: tuple[str, ...] = ()
+    runs_with: tuple[str, ...] = ()
+    never_with: tuple[str, ...] = ()
+    starts_after: tuple[str, ...] = ()
     checks: tuple[CheckDef, ...] = ()  # run on every candidate node; a node is eligible only while all of them pass
     all_fail: AllFail = AllFail.KEEP
     failback_delay_ns: int = 0  # how long the preferred node must have been eligible before an automatic failback
@@ -494,7 +491,7 @@ class GroupDef(Struct, frozen=True):
     @property
     def related_groups(self) -> tuple[str, ...]:
         """The groups named in this group's constraints."""
-        return (*self.together, *self.apart, *self.after)
+        return (*self.runs_with, *self.never_with, *self.starts_after)
 
     @property
     def addresses(self) -> tuple[Address, ...]:
@@ -530,9 +527,9 @@ class GroupDef(Struct, frozen=True):
                 "guard": self.guard.value,
                 "takeover-delay-ns": self.takeover_delay_ns,
                 "failback": self.failback,
-                "together": self.together,
-                "apart": self.apart,
-                "after": self.after,
+                "together": self.runs_with,
+                "apart": self.never_with,
+                "after": self.starts_after,
                 **_omit_empty(
                     {
                         "checks": [_check_settings(check) for check in self.checks],

@@ -78,7 +78,7 @@ def draw_edit(config: ClusterConfig, rng: RandomStream) -> tuple[EditKind, Clust
             groups = tuple(sorted(_edit_groups(kind, config.groups, rng), key=lambda group: group.name))
         except IndexError:
             continue
-        prerequisites = {name for group in groups for name in (*group.after, *group.together)}
+        prerequisites = {name for group in groups for name in (*group.starts_after, *group.runs_with)}
         if groups and groups != config.groups and prerequisites <= {group.name for group in groups}:
             return kind, replace(config, groups=groups)
 
@@ -125,6 +125,6 @@ def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream
         case EditKind.ADD_CHECK_AND_HOOKS:
             return [*others, replace(group, checks=CHECKS, hooks=HOOKS)]
         case EditKind.ADD_CONSTRAINT:
-            prerequisite = rng.choice([other.name for other in others if not (other.after or other.together)])
-            return [*others, replace(group, **{rng.choice(("after", "together")): (prerequisite,)})]
+            prerequisite = rng.choice([other.name for other in others if not (other.starts_after or other.runs_with)])
+            return [*others, replace(group, **{rng.choice(("starts_after", "runs_with")): (prerequisite,)})]
     return [*others, build_group(group.prefer, first, *rest, exclusive=group.exclusive)]

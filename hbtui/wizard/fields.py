@@ -162,7 +162,7 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
     kinds = {
         "http": "HTTP",
         "tcp": "TCP",
-        "exec": _("command"),
+        "run": _("command"),
         "systemd": _("systemd unit"),
         "link": _("network link"),
     }
@@ -170,7 +170,7 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
         FormField("http", "URL", default=DEFAULT_URL, validate=validate_url,
                   help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
         FormField("tcp", "Port", example="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
-        FormField("exec", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
+        FormField("run", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
         FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),
         FormField("link", "Interface", example="eth1", help="The interface that must have a carrier."),
     )  # fmt: skip
@@ -189,7 +189,7 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
         replace(kind_field, kind="choice", choices=(("", _("none")), *kinds.items())),
         *(replace(field, required=True, visible_if=show_for(field.key)) for field in targets),
         *(replace(field, advanced=True, visible_if=show_for(*kinds)) for field in tuning),
-        FormField("user", "Run as", advanced=True, visible_if=show_for("exec"), help="By default, root."),
+        FormField("user", "Run as", advanced=True, visible_if=show_for("run"), help="By default, root."),
     ]
     return [replace(field, key=prefix + field.key) for field in fields]
 
@@ -274,7 +274,7 @@ def _add_separator_check(validator: Validator | None) -> Validator:
 def _build_resource_policy_fields() -> list[FormField]:
     reactions = (("", _("restart, then move")), ("move", _("move the group")), ("ignore", _("ignore")))
     fields = [
-        FormField("policy.monitor", "Monitor every", hint="10s", validate=_validate_monitor,
+        FormField("policy.monitor_interval", "Monitor every", hint="10s", validate=_validate_monitor,
                   help="How often its status is checked, or never."),
         FormField("policy.on_fail", "On failure", kind="choice", choices=reactions,
                   help="What happens when the resource or its health check fails."),
@@ -283,9 +283,9 @@ def _build_resource_policy_fields() -> list[FormField]:
     ]  # fmt: skip
     durations = (
         FormField("policy.failure_timeout", "Failure timeout", help="How long a failure counts."),
-        FormField("policy.start", "Start timeout", help="By default, at least what the agent recommends."),
-        FormField("policy.stop", "Stop timeout", help="By default, at least what the agent recommends."),
-        FormField("policy.status", "Monitor timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.start_timeout", "Start timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.stop_timeout", "Stop timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.monitor_timeout", "Monitor timeout", help="By default, at least what the agent recommends."),
     )
     return fields + [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
 
@@ -309,9 +309,11 @@ def _build_hbcored_fields(resource: WizardResource) -> list[FormField]:
 def _build_pacemaker_fields(resource: WizardResource) -> list[FormField]:
     """Return the operations of an agent that may be promoted, and the resource's meta attributes."""
     durations = (
-        FormField("policy.promoted_monitor", "Monitor primary every", help="Must differ from the other interval."),
-        FormField("policy.promote", "Promote timeout", help="By default, at least what the agent recommends."),
-        FormField("policy.demote", "Demote timeout", help="By default, at least what the agent recommends."),
+        FormField(
+            "policy.promoted_monitor_interval", "Monitor primary every", help="Must differ from the other interval."
+        ),
+        FormField("policy.promote_timeout", "Promote timeout", help="By default, at least what the agent recommends."),
+        FormField("policy.demote_timeout", "Demote timeout", help="By default, at least what the agent recommends."),
     )
     fields = [replace(field, hint="default", advanced=True, validate=validate_duration) for field in durations]
     prefix = POLICY + META_PREFIX

@@ -82,7 +82,7 @@ TEMPLATES = (
         ("address",),
         "checks",
         # A check of a port would fail for a proxy that listens only on the virtual IP, or on another port.
-        {"check0.kind": "exec", "check0.exec": "pgrep -x 'haproxy|nginx'"},
+        {"check0.kind": "run", "check0.run": "pgrep -x 'haproxy|nginx'"},
     ),
     GroupTemplate(
         "pg",

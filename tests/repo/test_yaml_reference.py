@@ -15,7 +15,7 @@ KEY_TABLES = {
     name: module
     for module in (hbcore_yaml, fence_devices, alert_targets, hooks, checks)
     for name in vars(module)
-    if name.endswith("_KEYS") and name not in ("RESERVED_KEYS", "POLICY_TIME_KEYS")  # rejected; part of POLICY_KEYS
+    if name.endswith("_KEYS") and name != "RESERVED_KEYS"  # those are rejected
 }
 
 

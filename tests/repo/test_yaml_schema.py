@@ -25,8 +25,9 @@ VALID = [
     "guard: off",
     "timing: {keepalive: 200ms, deadtime: 1.5}",
     "groups:",
-    "groups: {g: {exclusive: 'no', takeover: after 5m, together: [a, b], hooks: {active: [a, {run: b, timeout: 2m}]}}}",
-    "groups: {g: {resources: {r: {monitor: never, restarts: 0, check: {tcp: 'a:1'}, params: {mode: 0755}}}}}",
+    "groups: {g: {exclusive: 'no', failover: after 5m, runs_with: [a, b]}}",
+    "groups: {g: {hooks: {active: [a, {run: b, timeout: 2m}]}}}",
+    "groups: {g: {resources: {r: {monitor_interval: never, restarts: 0, check: {tcp: 'a:1'}, params: {mode: 0755}}}}}",
     "fencing: {n: [{together: [{agent: fence_apc, port: 1}]}, {agent: fence_apc, action: off}]}",
 ]
 INVALID = [

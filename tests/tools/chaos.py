@@ -41,7 +41,9 @@ SECOND_VIP, RENAMED_VIP = "192.168.100.101", "192.168.100.102"
 # Each hook logs its event. After the round, the last entry on the node that runs the database must be "active".
 LOG_EVENT = "sh -c 'echo $HBCORE_EVENT >> /var/log/hooks'"
 HOOKS_YAML = f"groups:\n  {VIP}:\n    hooks:\n" + "".join(f"      {event}: {LOG_EVENT}\n" for event in HookEvent)
-TIMEOUTS_YAML = "    resources: {db: {stop: 15}}\n"  # longer than a slow stop, but one that hangs ends within the round
+TIMEOUTS_YAML = (
+    "    resources: {db: {stop_timeout: 15}}\n"  # longer than a slow stop, but one that hangs ends within the round
+)
 # Continues the group in HOOKS_YAML. The check fails while the node has the setting `check-fails`.
 CHECKS_YAML = """    checks: [backend]
     all_fail: {all_fail}

@@ -36,7 +36,11 @@ SERVICES = ("db", *VOLUMES, NOTIFIER)
 # This group is never edited. Constraints refer to it, and it has `RISK` on every topology because it is not exclusive.
 FIXED_GROUP = "192.168.100.105"
 RISK = "paused-vm"
-CONSTRAINTS = {"after": "starts-after", "together": "runs-with", "apart": "never-with"}  # hbcore.yaml: hbctl
+CONSTRAINTS = {
+    "starts_after": "starts-after",
+    "runs_with": "runs-with",
+    "never_with": "never-with",
+}  # hbcore.yaml: hbctl
 CHECK = "backend"
 ALERT_URL = "http://127.0.0.1:9/ops"
 ALERT_SECRET = "secrets/alert-ops.00"
@@ -211,7 +215,7 @@ def change_policy(layout: Layout, rng: random.Random) -> Words:
 def toggle_check(layout: Layout, rng: random.Random) -> Words:
     group = rng.choice(layout.groups)
     group.has_check = not group.has_check
-    return "group", "check", group.address, "--name", CHECK, "--exec=/bin/true" if group.has_check else "--remove"
+    return "group", "check", group.address, "--name", CHECK, "--run=/bin/true" if group.has_check else "--remove"
 
 
 def toggle_hook(layout: Layout, rng: random.Random) -> Words:
@@ -450,7 +454,9 @@ class EditRound:
             resources += f"{'node1' if has_database else 'node2'} {group.address}/24 {' '.join(group.services)}\n"
             options: dict[str, Any] = {"exclusive": group.exclusive}
             if has_database:
-                options["resources"] = {"db": {"start": layout.start_timeout_s, "stop": layout.stop_timeout_s}}
+                options["resources"] = {
+                    "db": {"start_timeout": layout.start_timeout_s, "stop_timeout": layout.stop_timeout_s}
+                }
             if group.has_check:
                 options["checks"] = [CHECK]
                 settings["checks"] = {CHECK: {"run": "/bin/true"}}
@@ -530,8 +536,8 @@ class EditRound:
         policy = settings["groups"][groups[0].address]["resources"]["db"]
         return Layout(
             groups,
-            start_timeout_s=parse_seconds(policy["start"]),
-            stop_timeout_s=parse_seconds(policy["stop"]),
+            start_timeout_s=parse_seconds(policy["start_timeout"]),
+            stop_timeout_s=parse_seconds(policy["stop_timeout"]),
             fence_timeout_s=parse_seconds(settings["fencing"]["node1"]["timeout"]),
             initdead_s=parse_seconds(settings["timing"]["initdead"]),
             has_alert="alerts" in settings,

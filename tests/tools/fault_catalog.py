@@ -35,7 +35,7 @@ POLICY_YAML = """schema: 1
 groups:
   192.168.100.100:
     resources:
-      httpd: {monitor: 1, start: 3, stop: 3, status: 3}
+      httpd: {monitor_interval: 1, start_timeout: 3, stop_timeout: 3, monitor_timeout: 3}
 """
 DIAGNOSIS_TIMEOUT_S, MONITOR_S = 15.0, 1.0
 HTTPD = "/etc/ha.d/resource.d/httpd"

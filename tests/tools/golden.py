@@ -114,9 +114,9 @@ GROUP = GroupDef(
     title="shop",
     takeover_delay_ns=9,
     failback=False,
-    together=("a",),
-    apart=("b",),
-    after=("c",),
+    runs_with=("a",),
+    never_with=("b",),
+    starts_after=("c",),
 )
 CONFIG = ClusterConfig(
     "cluster1",

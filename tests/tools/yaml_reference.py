@@ -209,10 +209,10 @@ def _render_group_table(group: GroupDef) -> str:
             "order in ha.cf",
             "The order of preference after the node named in haresources. Unlisted nodes come last",
         ),
-        "takeover": (
+        "failover": (
             _format_literals(hbcore_yaml.TAKEOVER_CHOICES),
             "`manual`" if group.takeover_delay_ns == MANUAL_TAKEOVER else "`auto`",
-            "[When the group is taken over](#takeover) after its owner is lost",
+            "[When the group is taken over](#failover) after its owner is lost",
         ),
         "failback": (
             _format_literals(hbcore_yaml.FAILBACK_CHOICES),
@@ -220,17 +220,17 @@ def _render_group_table(group: GroupDef) -> str:
             "Whether the group returns to its preferred node automatically. With `after`, that node must first have "
             "been online and have passed the group's health checks for that long, without interruption",
         ),
-        "together": (
+        "runs_with": (
             group_list,
             NO_DEFAULT,
             "Run on the same node as the other group, and move with it. Do not start while it is not running",
         ),
-        "apart": (
+        "never_with": (
             group_list,
             NO_DEFAULT,
             "Avoid the other group's node if another is available. The group listed later in haresources moves",
         ),
-        "after": (
+        "starts_after": (
             group_list,
             NO_DEFAULT,
             "Start once the other group is running on any node. Keep running if it stops later",
@@ -297,17 +297,21 @@ def _render_takeover_table() -> str:
 
 def _render_policy_table(policy: ResourcePolicy) -> str:
     durations = {
-        "monitor": f"The interval between `status` checks, at least {format_time(hbcore_yaml.MIN_MONITOR_INTERVAL_NS)}"
-        f", or `{hbcore_yaml.MONITOR_NEVER}`. The first checks follow the start at once and after 1 s",
-        "start": "The timeout of the `start` operation",
-        "stop": "The timeout of the `stop` operation",
-        "status": "The timeout of the `status` operation",
+        "monitor_interval": f"The interval between `status` checks, at least "
+        f"{format_time(hbcore_yaml.MIN_MONITOR_INTERVAL_NS)}, or `{hbcore_yaml.MONITOR_NEVER}`. The first checks "
+        "follow the start at once and after 1 s",
+        "start_timeout": "The timeout of the `start` operation",
+        "stop_timeout": "The timeout of the `stop` operation",
+        "monitor_timeout": "The timeout of the `status` operation",
         "settle": "How long `status` may still say stopped after a successful `start`. After that, the start has "
         "failed",
         "failure_timeout": "How long a failure counts",
     }
     rows = {
-        **{key: ("duration", format_time(getattr(policy, f"{key}_ns")), text) for key, text in durations.items()},
+        **{
+            key: ("duration", format_time(getattr(policy, hbcore_yaml.POLICY_TIME_FIELDS[key])), text)
+            for key, text in durations.items()
+        },
         "restarts": (
             f"0 to {hbcore_yaml.MAX_RESTARTS}",
             str(policy.restarts),

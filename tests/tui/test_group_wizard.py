@@ -40,12 +40,12 @@ checks:
 groups:
   {VIP}:
     name: web
-    takeover: manual
+    failover: manual
     failback: after 5m
     checks: shared
     all_fail: keep
     resources:
-      httpd: {{check: shared, on_fail: restart, stop: 99}}
+      httpd: {{check: shared, on_fail: restart, stop_timeout: 99}}
 """,
 }
 

@@ -104,7 +104,10 @@ def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> s
     device_id = conversion.claim_id(f"fence-{device.node}")
     spec = PrimitiveSpec(("stonith", "", device.agent), parameters)
     primitive = conversion.build_primitive(device_id, spec, device.location, list(secrets))
-    policies.set_policy(primitive, {"monitor": f"{CHECK_INTERVAL_S:.0f}s", "start": timeout, "status": timeout})
+    policies.set_policy(
+        primitive,
+        {"monitor_interval": f"{CHECK_INTERVAL_S:.0f}s", "start_timeout": timeout, "monitor_timeout": timeout},
+    )
     if device.is_storage_fence:
         add_attributes(primitive, "meta_attributes", {"provides": "unfencing"})
         if conversion.handover is not None:

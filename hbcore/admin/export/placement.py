@@ -51,23 +51,23 @@ class _PlacementTranslator:
     def add_group(self, group: GroupDef) -> None:
         conversion, group_id = self._conversion, self._conversion.group_ids[group.name]
         self._ban_from_witnesses(group_id)
-        for other in dict.fromkeys((*group.together, *group.after)):
+        for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
             self._add_order(group_id, self._get_anchor(other))
-        if group.together:
+        if group.runs_with:
             # Pacemaker would let this group's scores and failures move the other one, so it gets no scores of its own.
-            for other in group.together:
+            for other in group.runs_with:
                 self._add_colocation(group_id, "runs-with", self._get_anchor(other), "INFINITY")
             element = next(item for item in conversion.resources if item.get("id") == group_id)
             add_attributes(element, "meta_attributes", {"critical": "false"})
         else:
             self._add_preferences(group, group_id)
-            for other in group.apart:
+            for other in group.never_with:
                 self._add_colocation(group_id, "avoids", self._get_anchor(other), str(-APART_FACTOR * self._unit))
             if hosts := _choose_ping_hosts(self._config, group):
                 self._add_rule(group_id, "connected", CONNECTIVITY_FACTOR, [self._add_ping_clone(hosts)[1]])
         self._add_checks(group, group_id)
         if group.takeover_delay_ns:
-            location = conversion.source.locate_option(group, "takeover")
+            location = conversion.source.locate_option(group, "failover")
             conversion.error(location, "export-takeover", group=group.display_name)
 
     def _add_preferences(self, group: GroupDef, group_id: str) -> None:
@@ -103,7 +103,7 @@ class _PlacementTranslator:
                 conversion.warning(check.location, "export-group-check", name=check.name, group=group.display_name)
         if attributes and must_stop:
             self._add_rule(group_id, "unhealthy", None, attributes)
-        elif attributes and not group.together:
+        elif attributes and not group.runs_with:
             self._add_rule(group_id, "healthy", HEALTH_FACTOR, attributes)
 
     def _list_members(self, group: GroupDef) -> list[Element]:
@@ -178,7 +178,9 @@ class _PlacementTranslator:
             attribute = conversion.claim_id(name)
             clone_id = conversion.claim_id(f"{attribute}-clone")
             primitive = conversion.build_primitive(attribute, spec.with_parameters({"name": attribute}), location)
-            policies.set_policy(primitive, {"monitor": interval, "start": timeout, "status": timeout})
+            policies.set_policy(
+                primitive, {"monitor_interval": interval, "start_timeout": timeout, "monitor_timeout": timeout}
+            )
             clone = SubElement(conversion.resources, "clone", {"id": clone_id})
             clone.append(primitive)
             if self._witnesses:  # otherwise their instances would be reported as missing

@@ -183,10 +183,10 @@ def _apply_policy(primitive: Element, resource: Resource) -> None:
     policies.set_policy(
         primitive,
         {
-            "monitor": format_duration(policy.monitor_ns) if policy.monitor_ns else "",
-            "start": format_duration(policy.start_ns),
-            "stop": format_duration(policy.stop_ns),
-            "status": format_duration(policy.status_ns),
+            "monitor_interval": format_duration(policy.monitor_ns) if policy.monitor_ns else "",
+            "start_timeout": format_duration(policy.start_ns),
+            "stop_timeout": format_duration(policy.stop_ns),
+            "monitor_timeout": format_duration(policy.status_ns),
             "failure_timeout": format_duration(policy.failure_timeout_ns),
             "on_fail": OnFail.IGNORE if is_ignored else policy.on_fail,
             "restarts": "" if is_ignored else str(policy.restarts),

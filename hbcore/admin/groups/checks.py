@@ -19,8 +19,7 @@ from hbcore.redact import MASK, mask_secrets
 
 CheckData = dict[str, str]  # a definition, by key in hbcore.yaml
 CheckChanges = Mapping[str, str]  # values by field of `CheckSettings`; "" restores a default
-TARGET_OPTIONS = "--http, --tcp, --exec, --systemd, --link"
-_TARGET_KEYS = {"http": "http", "tcp": "tcp", "exec": "run", "systemd": "systemd", "link": "link"}  # in hbcore.yaml
+TARGET_OPTIONS = "--http, --tcp, --run, --systemd, --link"
 
 
 def list_changes(given: CheckSettings) -> CheckChanges:
@@ -49,7 +48,7 @@ def parse_options(options: Sequence[tuple[str, str]]) -> dict[str, CheckChanges 
 
 def parse_target(changes: CheckChanges) -> CheckData:
     """Return the kind and the target, or {} if none is given. Raises ControlError if there are several."""
-    target = {key: changes[name] for name, key in _TARGET_KEYS.items() if name in changes}
+    target = {kind: changes[kind] for kind in KINDS if kind in changes}
     if len(target) > 1:
         raise ControlError("options-conflict", options=TARGET_OPTIONS)
     if any(MASK in value for value in target.values()):
@@ -64,13 +63,12 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
         raise ControlError("check-no-target", options=TARGET_OPTIONS)
     merged = {key: value for key, value in old.items() if key not in KINDS and (key != "user" or "run" in target)}
     for key, value in changes.items():
-        if key not in _TARGET_KEYS:
+        if key not in KINDS:
             merged[key] = parse_duration(value, f"--{key}") if value and key in ("interval", "timeout") else value
     return target | {key: value for key, value in merged.items() if value}
 
 
 def describe_check(check: CheckDef, data: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings that the definition `data` of a check spells out, by field of `CheckSettings`."""
-    kind = next(name for name, key in _TARGET_KEYS.items() if key == check.kind)
     settings = {key: value for key, value in data.items() if key not in (*KINDS, "leader")}
-    return {kind: mask_secrets(check.target)} | settings | ({"leader": "true"} if check.leader else {})
+    return {check.kind.value: mask_secrets(check.target)} | settings | ({"leader": "true"} if check.leader else {})

@@ -50,13 +50,12 @@ from hbcore.model.config import (
 )
 from hbcore.redact import MASK, mask_secrets
 
-CONSTRAINT_KEYS = {"runs-with": "together", "never-with": "apart", "starts-after": "after"}  # in hbcore.yaml
-# (key in hbcore.yaml, agent action, default timeout in ns)
-_TIMEOUT_DEFAULTS = (
-    ("start", "start", DEFAULT_RESOURCE_POLICY.start_ns),
-    ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
-    ("status", "monitor", DEFAULT_RESOURCE_POLICY.status_ns),
-)
+CONSTRAINT_KEYS = {"runs-with": "runs_with", "never-with": "never_with", "starts-after": "starts_after"}  # in YAML
+_DEFAULT_TIMEOUTS_NS = {  # by the agent's action
+    "start": DEFAULT_RESOURCE_POLICY.start_ns,
+    "stop": DEFAULT_RESOURCE_POLICY.stop_ns,
+    "monitor": DEFAULT_RESOURCE_POLICY.status_ns,
+}
 
 
 class GroupFileEditor:
@@ -626,8 +625,8 @@ def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:
         else metadata.read_unit_timeouts(agent.path, UNIT_DIRS)
     )
     return {
-        key: str(timeouts_s[action])
-        for key, action, default_ns in _TIMEOUT_DEFAULTS
+        f"{action}_timeout": str(timeouts_s[action])
+        for action, default_ns in _DEFAULT_TIMEOUTS_NS.items()
         if timeouts_s.get(action, 0) * SECOND > default_ns
     }
 

@@ -23,27 +23,12 @@ from hbcore.redact import mask_secrets
 Policy = dict[str, str]  # values by key in hbcore.yaml; "" restores the default
 
 _POLICY_OPTION = re.compile(r"(.+):([a-z_]+|meta\.[\w.-]+)=(.*)")
-_POLICY_KEYS = {  # by field of `PolicySettings`
-    "monitor_interval": "monitor",
-    "start_timeout": "start",
-    "stop_timeout": "stop",
-    "monitor_timeout": "status",
-    "failure_timeout": "failure_timeout",
-    "restarts": "restarts",
-    "on_fail": "on_fail",
-    "settle": "settle",
-    "has_status": "has_status",
-    "per_node": "per_node",
-}
+_PACEMAKER_POLICY_KEYS = ("promote_timeout", "demote_timeout", "promoted_monitor_interval")
+_POLICY_KEYS = tuple(key for key in PolicySettings.__struct_fields__ if key not in (*_PACEMAKER_POLICY_KEYS, "meta"))
 _PACEMAKER_REFUSALS = {  # the message code for each key that only hbcored has
     "settle": "pcmk-no-settle",
     "has_status": "pcmk-needs-status",
     "per_node": "pcmk-no-per-node",
-}
-_PACEMAKER_POLICY_KEYS = {
-    "promote_timeout": "promote",
-    "demote_timeout": "demote",
-    "promoted_monitor_interval": "promoted_monitor",
 }
 
 
@@ -220,9 +205,9 @@ def make_absence_note(error: ControlError, location: str) -> ConfigFinding:
 def parse_policy(settings: PolicySettings, *, is_pacemaker: bool = False) -> Policy:
     """Return the given settings in the notation of hbcore.yaml. Raises ControlError if one is invalid."""
     options = {
-        key: (value, f"--{field.replace('_', '-')}")
-        for field, key in (_POLICY_KEYS | _PACEMAKER_POLICY_KEYS).items()
-        if (value := getattr(settings, field)) is not None
+        key: (value, f"--{key.replace('_', '-')}")
+        for key in (*_POLICY_KEYS, *_PACEMAKER_POLICY_KEYS)
+        if (value := getattr(settings, key)) is not None
     }
     options |= {META_PREFIX + name: (value, "--meta") for name, value in parse_meta(settings.meta).items()}
     return {key: _parse_policy_value(key, *given, is_pacemaker=is_pacemaker) for key, given in options.items()}
@@ -242,9 +227,9 @@ def parse_policy_options(
     policies: dict[int, Policy] = {}
     for text in texts:
         match = _POLICY_OPTION.fullmatch(text)
-        if match is None or not (match[2] in _POLICY_KEYS.values() or _is_pacemaker_key(match[2])):
-            extra = [*_PACEMAKER_POLICY_KEYS.values(), f"{META_PREFIX}NAME"] if is_pacemaker else []
-            raise ControlError("group-bad-policy", value=text, keys=", ".join([*_POLICY_KEYS.values(), *extra]))
+        if match is None or not (match[2] in _POLICY_KEYS or _is_pacemaker_key(match[2])):
+            extra = [*_PACEMAKER_POLICY_KEYS, f"{META_PREFIX}NAME"] if is_pacemaker else []
+            raise ControlError("group-bad-policy", value=text, keys=", ".join([*_POLICY_KEYS, *extra]))
         resource, key, value = match.groups()
         policy = policies.setdefault(find_member_or_position(resource, members), {})
         policy[key] = _parse_policy_value(key, value, key, is_pacemaker=is_pacemaker)
@@ -258,14 +243,14 @@ def refuse_pacemaker_options(given: Mapping[str, object]) -> None:
 
 
 def _is_pacemaker_key(key: str) -> bool:
-    return key in _PACEMAKER_POLICY_KEYS.values() or key.startswith(META_PREFIX)
+    return key in _PACEMAKER_POLICY_KEYS or key.startswith(META_PREFIX)
 
 
 def _parse_policy_value(key: str, value: str, option: str, *, is_pacemaker: bool) -> str:
     refuse_pacemaker_options({option: _is_pacemaker_key(key) and not is_pacemaker})
     if is_pacemaker and key in _PACEMAKER_REFUSALS:
         raise ControlError(_PACEMAKER_REFUSALS[key], option=option)
-    if not value or (key, value) == ("monitor", hbcore_yaml.MONITOR_NEVER) or key.startswith(META_PREFIX):
+    if not value or (key, value) == ("monitor_interval", hbcore_yaml.MONITOR_NEVER) or key.startswith(META_PREFIX):
         return value
     if key == "on_fail":
         if value not in hbcore_yaml.ON_FAIL_CHOICES:

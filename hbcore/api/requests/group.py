@@ -32,8 +32,8 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         runs_with: The groups with which it shares a node.
         never_with: The groups with which it does not share a node.
         policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml. RESOURCE may also be a
-            position in the resulting start order, counted from 1. Pacemaker adds the keys "promote", "demote",
-            "promoted_monitor" and "meta.NAME".
+            position in the resulting start order, counted from 1. Pacemaker adds the keys "promote_timeout",
+            "demote_timeout", "promoted_monitor_interval" and "meta.NAME".
         resource_check: Health checks of its resources, as pairs of RESOURCE and KEY=VALUE with the fields of
             `CheckSettings`. An empty second item removes the check (hbcored only).
         check: Checks that a node must pass to run the group, likewise as pairs of a check's name and KEY=VALUE.

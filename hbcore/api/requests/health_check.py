@@ -17,20 +17,20 @@ class CheckSettings(OptionSet, frozen=True, kw_only=True):
     Attributes:
         http: A URL that must answer with a success status.
         tcp: [HOST:]PORT that must accept a connection. The default host is 127.0.0.1.
-        exec: A command line that must exit with 0. It is run without a shell.
+        run: A command line that must exit with 0. It is run without a shell.
         systemd: A unit that must be active.
         link: An interface that must have a carrier.
         interval: The duration between two runs, in seconds or with a unit; "" for the default.
         timeout: The duration after which a run fails; "" for the default.
         rise: The number of consecutive successes after which the check passes.
         fall: The number of consecutive failures after which the check fails.
-        user: The user that runs `exec`; "" for the default.
+        user: The user that runs the command; "" for the default.
         leader: The check passes only on the leader of a service such as Patroni. Only for the checks of a group.
     """
 
     http: str | None = None
     tcp: str | None = None
-    exec: str | None = None
+    run: str | None = None
     systemd: str | None = None
     link: str | None = None
     interval: str | None = None

@@ -78,7 +78,7 @@ class ResourceConfigInfo(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         name: As in `ResourceStatus.name`.
-        policy: Its policy, by key in hbcore.yaml, such as "monitor" or "on_fail".
+        policy: Its policy, by key in hbcore.yaml, such as "monitor_interval" or "on_fail".
         check: Its health check, by option of `hbctl resource check`, such as "http" or "interval".
     """
 

@@ -13,7 +13,7 @@ from hbcore.cli.command import Invocation, argument, combine_decorators, command
 _check_options = combine_decorators(
     option("--http", metavar="URL", help="help-health-check-http"),
     option("--tcp", metavar="[HOST:]PORT", help="help-health-check-tcp"),
-    option("--exec", metavar="COMMAND", help="help-health-check-exec"),
+    option("--run", metavar="COMMAND", help="help-health-check-run"),
     option("--systemd", metavar="UNIT", help="help-health-check-systemd"),
     option("--link", metavar="INTERFACE", help="help-health-check-link"),
     option("--interval", metavar="DURATION", help="help-health-check-interval"),

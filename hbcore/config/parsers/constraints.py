@@ -1,7 +1,7 @@
-"""Parse and validate the constraints between groups in hbcore.yaml: `together`, `apart` and `after`.
+"""Parse and validate the constraints between groups in hbcore.yaml: `runs_with`, `never_with` and `starts_after`.
 
-The resulting constraints never contradict each other. An `apart` constraint is stored only on the group that comes
-later in haresources, so that group is the one that moves to keep the two apart.
+The resulting constraints never contradict each other. A `never_with` constraint is stored only on the group that
+comes later in haresources, so that group is the one that moves to keep the two apart.
 """
 
 from __future__ import annotations
@@ -53,16 +53,16 @@ def apply_constraints(
                 report.error(target.line, "constraint-unknown-group", kind=kind, value=target.word, closest=suggestion)
             elif other == name:
                 report.error(target.line, "constraint-self-reference", kind=kind, group=name)
-            elif kind == "apart":
+            elif kind == "never_with":
                 later, earlier = (name, other) if position[name] > position[other] else (other, name)
                 apart.append((target.line, later, earlier))
-            elif name in _find_reachable(other, graph, ("together", "after")):
+            elif name in _find_reachable(other, graph, ("runs_with", "starts_after")):
                 report.error(target.line, "constraint-cycle", kind=kind, group=name, other=other)
             else:
                 graph[name][kind].append(other)
     for line, later, earlier in apart:
-        if _find_reachable(later, graph, ("together",)).isdisjoint(_find_reachable(earlier, graph, ("together",))):
-            graph[later]["apart"].append(earlier)
+        if _find_reachable(later, graph, ("runs_with",)).isdisjoint(_find_reachable(earlier, graph, ("runs_with",))):
+            graph[later]["never_with"].append(earlier)
         else:
             report.error(line, "constraint-conflict", group=later, other=earlier)
     return tuple(

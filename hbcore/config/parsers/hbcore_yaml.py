@@ -18,14 +18,14 @@
         all_fail: stop                       # if no node passes; or keep
         prefer: [node4, node2]               # takeover order after the node named in haresources
         failback: manual                     # stay when the preferred node returns; auto moves the group back
-        takeover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
+        failover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
         stale_data: allow                    # promote a DRBD replica that may be stale; or confirm
-        together: web                        # run on the same node as this group, or list of groups
-        apart: mail                          # run on a different node than this group, if there is one
-        after: ldap                          # start once this group is running
+        runs_with: web                       # run on the same node as this group, or list of groups
+        never_with: mail                     # run on a different node than this group, if there is one
+        starts_after: ldap                   # start once this group is running
         hooks: {active: /usr/local/bin/promote}   # see hooks.py
         resources:                           # the policy of each resource
-          httpd: {monitor: 30, stop: 120, restarts: 1, on_fail: move}
+          httpd: {monitor_interval: 30, stop_timeout: 120, restarts: 1, on_fail: move}
           pgsql: {params: {start_opt: -p 5433}}   # see params.py
 
 `RESERVED_KEYS` are set aside for later versions and are rejected with a specific message. `hbcore.config.cluster`
@@ -105,7 +105,7 @@ TIMING_KEYS = (*TIMERS, "grace", "stop_allowance", "fence_delay")
 GROUP_KEYS = (
     "name",
     "prefer",
-    "takeover",
+    "failover",
     "failback",
     *RELATIONS,
     "exclusive",
@@ -116,9 +116,16 @@ GROUP_KEYS = (
     "hooks",
     "resources",
 )
-POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "settle", "failure_timeout")
+POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
+    "monitor_interval": "monitor_ns",
+    "monitor_timeout": "status_ns",
+    "start_timeout": "start_ns",
+    "stop_timeout": "stop_ns",
+    "settle": "settle_ns",
+    "failure_timeout": "failure_timeout_ns",
+}
 POLICY_FLAGS = ("has_status", "per_node")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "disabled")
+POLICY_KEYS = (*POLICY_TIME_FIELDS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
@@ -270,7 +277,7 @@ def _parse_group(
     )
     title, title_line = _parse_title(entries, report)
     prefer = _parse_node_list(entries, "prefer", report)
-    takeover, takeover_delay_ns, takeover_line = _parse_choice_or_delay(entries, "takeover", TAKEOVER_CHOICES, report)
+    takeover, takeover_delay_ns, takeover_line = _parse_choice_or_delay(entries, "failover", TAKEOVER_CHOICES, report)
     failback, failback_delay_ns, failback_line = _parse_choice_or_delay(entries, "failback", FAILBACK_CHOICES, report)
     constraint_entries = constraints.parse(entries, report)
     checks = definitions.parse_group_checks(entries.get("checks"))
@@ -389,16 +396,16 @@ def _parse_policy(
 ) -> PolicyEntry:
     entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
     overrides: dict[str, Any] = {}
-    monitor = entries.get("monitor")
+    monitor = entries.get("monitor_interval")
     if isinstance(monitor, yaml.ScalarNode) and monitor.value == MONITOR_NEVER:
         overrides["monitor_ns"] = 0
-        del entries["monitor"]
-    times = {option: node for option, node in entries.items() if option in POLICY_TIME_KEYS}
+        del entries["monitor_interval"]
+    times = {option: node for option, node in entries.items() if option in POLICY_TIME_FIELDS}
     for option, (ns, line) in _parse_times(times, report).items():
-        if option == "monitor" and ns < MIN_MONITOR_INTERVAL_NS:
+        if option == "monitor_interval" and ns < MIN_MONITOR_INTERVAL_NS:
             report.error(line, "policy-monitor-interval", resource=resource)
         else:
-            overrides[f"{option}_ns"] = ns
+            overrides[POLICY_TIME_FIELDS[option]] = ns
     if restarts := entries.get("restarts"):
         count = parse_int(restarts.value if isinstance(restarts, yaml.ScalarNode) else "", 0, MAX_RESTARTS)
         if isinstance(count, ParseFailure):

@@ -81,7 +81,7 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         elif not target:
             steps.append(PlanStep("stop", name, source))
         elif target != source:
-            is_failback = not group.definition.together and target in list_wanted_nodes(future, group, source)
+            is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
         steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)

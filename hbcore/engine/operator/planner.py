@@ -293,7 +293,7 @@ def _build_failback_step(
     location = locate_group(state, group, now_ns)
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
-    if group.definition.together or targets[group.name] not in (location, preferred_node):
+    if group.definition.runs_with or targets[group.name] not in (location, preferred_node):
         return None
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
     if step.kind == "blocked":
@@ -337,7 +337,7 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
 
 def _explain_move(state: EngineState, group: Group, source: str, target: str) -> str:
     """Return the message code for a move that a command causes without asking for it."""
-    if group.definition.together:
+    if group.definition.runs_with:
         return "plan-moves-with-other-group"
     if health.node_health(state, group, source) is CheckHealth.FAILING:
         return "plan-moves-to-healthy-node"
@@ -349,9 +349,9 @@ def _explain_move(state: EngineState, group: Group, source: str, target: str) ->
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
-    """Return `groups` without those that a `together` constraint ties to another group in the list."""
+    """Return `groups` without those that a `runs_with` constraint ties to another group in the list."""
     names = {group.name for group in groups}
-    return [group for group in groups if names.isdisjoint(group.definition.together)]
+    return [group for group in groups if names.isdisjoint(group.definition.runs_with)]
 
 
 def _select_groups(state: EngineState, command: Command, node: str) -> list[Group]:
@@ -407,7 +407,7 @@ def _build_evacuation_steps(
             if not find_active_node(state, group, now_ns):
                 continue  # it waits for another group, wherever it is held
             step = _block_by_constraint(state, step, targets)
-        elif step.kind == "move" and group.definition.together:
+        elif step.kind == "move" and group.definition.runs_with:
             step = replace(step, code="plan-moves-with-other-group")
         steps.append(step)
     _require_moves(state, steps, node)
@@ -999,7 +999,7 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
         if group.frozen or group.takeover_delayed or eligibility.find_replica_obstacle(state, group, now_ns):
             return False
         holders = {peer.name for peer in state.silent_holders(group, now_ns) if not state.is_down(peer, group, now_ns)}
-        prerequisites = (*group.definition.after, *group.definition.together)
+        prerequisites = (*group.definition.starts_after, *group.definition.runs_with)
         awaited = [other for other in prerequisites if not state.running_node(other, now_ns)]
         return bool(holders or awaited) and holders <= {lost_node} and all(map(will_start, awaited))
 
@@ -1285,7 +1285,7 @@ def _select_returns(state: EngineState, plan: CommandPlan, now_ns: int) -> tuple
         definition = group.definition
         if earlier.held or definition.failback_delay_ns or not state.config.has_auto_failback(definition):
             return False
-        if definition.together or state.constraint_index.has_rivals(group.name):
+        if definition.runs_with or state.constraint_index.has_rivals(group.name):
             return False
         ranking = future.rank_nodes(group)
         node = targets[group.name]

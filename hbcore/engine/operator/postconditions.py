@@ -262,7 +262,7 @@ def _find_stopped_prerequisite(state: EngineState, group: Group, now_ns: int) ->
             return name if name != group.name else ""
         definition = state.groups[name].configured
         if not state.running_node(name, now_ns):
-            needed += [other for other in (*definition.after, *definition.together) if other not in needed]
+            needed += [other for other in (*definition.starts_after, *definition.runs_with) if other not in needed]
     return ""
 
 

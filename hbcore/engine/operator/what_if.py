@@ -76,8 +76,8 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
             group = state.groups[name].configured
             if step.kind != "move":
                 continue
-            code = Blocker.AFTER if any(map(is_down, group.after)) else ""
-            if any(other in forecasts and not is_arriving(other, step.to) for other in group.together):
+            code = Blocker.AFTER if any(map(is_down, group.starts_after)) else ""
+            if any(other in forecasts and not is_arriving(other, step.to) for other in group.runs_with):
                 code = Blocker.TOGETHER
             if step.node not in survivors:
                 if code:
@@ -98,7 +98,7 @@ def _add_prerequisite_waits(state: EngineState, steps: list[PlanStep]) -> list[P
     @cache
     def estimate_ns(name: str) -> int:
         step, group = moves[name], state.groups[name].configured
-        waits_ns = [estimate_ns(other) for other in (*group.after, *group.together) if other in moves]
+        waits_ns = [estimate_ns(other) for other in (*group.starts_after, *group.runs_with) if other in moves]
         if min([step.outage_ns, *waits_ns]) < 0:
             return -1
         if step.code == "after-probe":  # its probes begin only once it could start

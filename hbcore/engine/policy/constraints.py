@@ -1,8 +1,8 @@
 """Colocation, ordering and anti-colocation constraints between groups (docs/decisions/0054).
 
-    together: The group runs on the same node as the other group, and waits until that group runs.
-    after:    The group starts once the other group runs on any node. It keeps running if that group stops later.
-    apart:    The group avoids the other group's node as long as another node can run it.
+    runs_with:    The group runs on the same node as the other group, and waits until that group runs.
+    starts_after: The group starts once the other group runs on any node. It keeps running if that group stops later.
+    never_with:   The group avoids the other group's node as long as another node can run it.
 
 A group that is colocated with another is its "dependent". It counts as a part of its "primary", the group at the end
 of that chain, and so do its anti-colocations. Of two primaries that must stay apart, the one listed later in
@@ -69,7 +69,7 @@ class ConstraintIndex(Struct, frozen=True):
         primaries = _find_primaries(groups)
         position = {group.name: number for number, group in enumerate(groups)}
         gives_way_to: dict[str, tuple[tuple[str, str], ...]] = {}
-        influences = {group.name: [*group.together, *group.after, *apart[group.name]] for group in groups}
+        influences = {group.name: [*group.runs_with, *group.starts_after, *apart[group.name]] for group in groups}
         referenced = dict.fromkeys(name for names in influences.values() for name in names)
         for group in groups:
             if not apart[group.name]:
@@ -98,9 +98,9 @@ class ConstraintIndex(Struct, frozen=True):
 
 def symmetric_apart(groups: Sequence[GroupDef]) -> dict[str, tuple[str, ...]]:
     """Map each group name to the groups that it must stay apart from, whichever side declares the constraint."""
-    apart = {group.name: group.apart for group in groups}
+    apart = {group.name: group.never_with for group in groups}
     for group in groups:
-        for other in group.apart:
+        for other in group.never_with:
             apart[other] = (*apart[other], group.name)
     return apart
 
@@ -110,9 +110,9 @@ def find_blockers(group: GroupDef, node: str, location_of: Callable[[str], str])
 
     `location_of` returns the node on which the named group runs, or "" if it is not running.
     """
-    if any(not location_of(other) for other in group.after):
+    if any(not location_of(other) for other in group.starts_after):
         yield Blocker.AFTER
-    if any(location_of(other) != node for other in group.together):
+    if any(location_of(other) != node for other in group.runs_with):
         yield Blocker.TOGETHER
 
 
@@ -125,8 +125,8 @@ def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions])
     while True:
         targets = _assign_primaries(groups, options, stranded)
         for group in _sort_primaries_first(groups):
-            if group.together and group.name not in stranded:
-                node = targets[group.together[0]]
+            if group.runs_with and group.name not in stranded:
+                node = targets[group.runs_with[0]]
                 can_follow = node in options[group.name].candidates
                 targets[group.name] = node if can_follow else options[group.name].location
         newly_stranded = {
@@ -146,8 +146,8 @@ def _sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
     for group in groups:
         chain = [group]
         # The length bounds a cycle, which a parsed configuration never has.
-        while chain[-1].together and chain[-1].together[0] not in ordered and len(chain) < len(groups):
-            chain.append(by_name[chain[-1].together[0]])
+        while chain[-1].runs_with and chain[-1].runs_with[0] not in ordered and len(chain) < len(groups):
+            chain.append(by_name[chain[-1].runs_with[0]])
         ordered |= {member.name: member for member in reversed(chain)}
     return list(ordered.values())
 
@@ -156,8 +156,8 @@ def _find_primaries(groups: Sequence[GroupDef], stranded: Container[str] = ()) -
     """Map each group name to that of its primary. A stranded group is its own."""
     primaries: dict[str, str] = {}
     for group in _sort_primaries_first(groups):
-        follows = group.together and group.name not in stranded
-        primaries[group.name] = primaries.get(group.together[0], group.name) if follows else group.name
+        follows = group.runs_with and group.name not in stranded
+        primaries[group.name] = primaries.get(group.runs_with[0], group.name) if follows else group.name
     return primaries
 
 

@@ -1,4 +1,4 @@
-"""Delayed and manual takeover (`takeover` in hbcore.yaml).
+"""Delayed and manual takeover (`failover` in hbcore.yaml).
 
 When the owner of such a group is lost, the group is reserved for it until the delay has passed or an operator starts
 the takeover. The reservation is an override that names the only node allowed to run the group, so it survives restarts

@@ -129,7 +129,7 @@ def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: in
     blockers = constraints.find_blockers(group.definition, node, lambda name: state.running_node(name, now_ns))
     if (
         node == state.node_name
-        and any(map(state.maintenance_of, group.definition.together))
+        and any(map(state.maintenance_of, group.definition.runs_with))
         and group.lifecycle.running
     ):
         return (code for code in blockers if code is Blocker.AFTER)

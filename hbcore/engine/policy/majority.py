@@ -385,7 +385,7 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
     A new group has no clients yet, and may never fail back, so its head start is the grace period.
     """
     ahead = takewhile(lambda node: node != state.node_name, state.rank_nodes(group))
-    is_target = group.definition.together or find_target(state, group, now_ns) in ("", state.node_name)
+    is_target = group.definition.runs_with or find_target(state, group, now_ns) in ("", state.node_name)
     if is_target and not any(_awaits_start(state, node, group, now_ns) for node in ahead):
         return 0
     if group.exclusive and would_hand_over(state, group, now_ns):

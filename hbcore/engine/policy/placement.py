@@ -86,7 +86,7 @@ def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:
 
 def _may_belong_elsewhere(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a move could begin now. Otherwise the target is not needed, which keeps a settled cluster cheap."""
-    if group.definition.together:  # it moves once its primary runs elsewhere, which is a local blocker
+    if group.definition.runs_with:  # it moves once its primary runs elsewhere, which is a local blocker
         return False
     if group.phase is GroupPhase.IDLE:
         # If it has come back unstarted, the nodes disagree about its rivals. Any node is then better than none.
@@ -115,7 +115,7 @@ def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bo
 
 def _is_primary_leaving(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a group with which this one is colocated is about to move away from this node."""
-    for name in group.definition.together:
+    for name in group.definition.runs_with:
         other = state.groups[name]
         if other.is_owner and choose_placement(state, other, now_ns).node not in (None, state.node_name):
             return True

@@ -211,7 +211,7 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
         and not find_candidate_blocker(state, group, node, now_ns, assumed)
     ]
     may_stay = bool(holder) and _may_stay(state, group, holder, now_ns, assumed, is_active=bool(location))
-    if group.definition.together:  # its primary decides, whatever this group's health
+    if group.definition.runs_with:  # its primary decides, whatever this group's health
         return NodeOptions(location, (holder, *others) if may_stay else tuple(others))
     drawbacks = {node: _list_drawbacks(state, group, node, assumed) for node in others}
     if may_stay and _is_less_healthy(state, group, holder, others, is_active=bool(location)):
@@ -226,7 +226,7 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
         for node in list_wanted_nodes(state, group, holder, assumed)
         if node == holder or (node in others and _has_failback_delay_passed(state, group, holder, node, now_ns))
     ]
-    if any(map(state.maintenance_of, group.definition.apart)):  # its recorded owner may be out of date
+    if any(map(state.maintenance_of, group.definition.never_with)):  # its recorded owner may be out of date
         others = [node for node in others if node in wanted]
     return NodeOptions(location, (holder, *others), tuple(wanted))
 

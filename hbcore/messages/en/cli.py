@@ -21,7 +21,7 @@ MESSAGES: dict[str, str] = {
     "help-group-set-name": "name of the group, as in `hbctl group move web node2`",
     "help-group-note": "comment to write above the group in haresources",
     "help-group-auto-exclusive": "let the group's resources determine whether it is exclusive (default for a new one)",
-    "help-group-policy": "resource policy in hbcore.yaml, as RESOURCE:KEY=VALUE, such as mysql:stop=120",
+    "help-group-policy": "resource policy in hbcore.yaml, as RESOURCE:KEY=VALUE, such as mysql:stop_timeout=120",
     "help-group-add-resource": "add a resource at the end of the group (a virtual IP goes after the existing virtual "
     "IPs)",
     "help-group-after": "insert the resource of the preceding --add after this resource",
@@ -187,7 +187,7 @@ MESSAGES: dict[str, str] = {
     # Configuration changes
     "group-config-invalid": "{location}: {error}. Fix this error before editing the configuration.",
     "group-no-preferred-node": "{path} lists no nodes. Specify the preferred node with --prefer.",
-    "group-bad-policy": "{value} is not a valid policy. Use RESOURCE:KEY=VALUE, such as mysql:stop=120. "
+    "group-bad-policy": "{value} is not a valid policy. Use RESOURCE:KEY=VALUE, such as mysql:stop_timeout=120. "
     "The keys are: {keys}.",
     "group-bad-check": "{value} is not a valid check setting. Use KEY=VALUE, such as tcp=80. The keys are: {keys}.",
     "ask-password": "{name}:",

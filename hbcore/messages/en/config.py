@@ -455,7 +455,8 @@ YAML = {
     "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
     "constraint-self-reference": "`{kind}` of {group} refers to the group itself",
     "constraint-cycle": "circular dependency between {group} and {other}: remove this `{kind}`",
-    "constraint-conflict": "{group} cannot run both together with and apart from {other}: remove `together` or `apart`",
+    "constraint-conflict": "{group} cannot run both together with and apart from {other}: remove `runs_with` or "
+    "`never_with`",
     "fencing-disks": "{agent} requires `devices`: a comma-separated list of shared disks, named as on every node "
     "(/dev/disk/by-id/wwn-...)",
     "fencing-key": "the `key` of {node} must be a lowercase hexadecimal number without 0x, not {key}. For "
@@ -481,7 +482,7 @@ YAML = {
     "always comes first: list it first, or omit it",
     "policy-unknown-resource": "group {group} has no resource {resource}; did you mean {closest}?",
     "unit-start-timeout": "the start timeout of {unit} is {seconds} s in systemd, but only {timeout} s in hbcored: "
-    "run `hbctl group edit {group} --policy {resource}:start={seconds}`",
+    "run `hbctl resource set {resource} --group {group} --start-timeout {seconds}`",
     "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",
@@ -497,8 +498,8 @@ YAML = {
     "per-node-after-disk": "{resource} starts after {disk}, but `per_node: true` lets it run on nodes without that "
     "disk: remove the setting if it keeps data there",
     "per-node-storage": "{resource} is a disk, and using it on two nodes could corrupt it: remove `per_node: true`",
-    "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor: 1` or more, or "
-    "`never`",
+    "policy-monitor-interval": "{resource} cannot be monitored more than once per second: use `monitor_interval: 1` or "
+    "more, or `never`",
     "yaml-group-name": "{title} is not a valid group name: use a letter followed by up to 31 letters, digits, `-`, "
     "`_` or `.`",
     "yaml-group-name-duplicate": "groups {other} and {group} are both named {title}: rename one",

@@ -120,7 +120,7 @@ MESSAGES: dict[str, str] = {
     "asked-standby": "standby requested for {about} ({scope})",
     "asked-online": "{about} set online",
     "asked-takeover": "takeover requested for {about} ({scope})",
-    "takeover-delayed": "{peer} is unreachable; failover of {group} is deferred (`takeover` in hbcore.yaml)",
+    "takeover-delayed": "{peer} is unreachable; failover of {group} is deferred (`failover` in hbcore.yaml)",
     "asked-group-start": "start requested for {about}",
     "asked-group-stop": "stop requested for {about}",
     "asked-group-restart": "restart requested for {about}",
@@ -202,9 +202,9 @@ MESSAGES: dict[str, str] = {
     "why-resource-held": "waiting until {holder} has stopped its old resources on {node}",
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
     "if that node is down",
-    "why-waits-for-group": "waiting for {after} to start",
-    "why-follows-group": "colocated with {together}",
-    "why-keeps-apart": "must not share a node with {apart} (anti-colocation), and another node can run it",
+    "why-waits-for-group": "waiting for {starts_after} to start",
+    "why-follows-group": "colocated with {runs_with}",
+    "why-keeps-apart": "must not share a node with {never_with} (anti-colocation), and another node can run it",
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",
     "why-address-no-device": "the interface for its virtual IP is missing on {node}",
@@ -219,7 +219,7 @@ MESSAGES: dict[str, str] = {
     "why-takeover-scheduled": (
         "the node that ran it is unreachable. It fails over at {failover_time}, or now with `hbctl group start {group}`"
     ),
-    "why-takeover-after-delay": "fails over after the `takeover` delay in hbcore.yaml, or now with `hbctl group start "
+    "why-takeover-after-delay": "fails over after the `failover` delay in hbcore.yaml, or now with `hbctl group start "
     "{group}`",
     "why-change-awaits-nodes": "its new resources wait until the change is applied and probed on {nodes}. A node "
     "that stays unreachable is fenced, or needs `hbctl fence confirm NODE`",

@@ -36,7 +36,7 @@ REFUSALS = {
     "export-guard-required": "group {group} requires the kernel guard, which Pacemaker lacks: add a fence device for "
     "each node, or remove `guard: required`",
     "export-takeover": "Pacemaker cannot delay the takeover of group {group} or wait for an administrator: remove "
-    "`takeover` if an immediate takeover is safe",
+    "`failover` if an immediate takeover is safe",
     "export-check-required": "group {group} may run only where check {name} passes, and Pacemaker has no such check: "
     "export the configuration without it, and add an agent that tests the same",
     "export-no-agent": "Pacemaker has no agent that can run {resource} in this form: replace it with an OCF agent or "

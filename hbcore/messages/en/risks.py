@@ -39,7 +39,7 @@ MESSAGES: dict[str, str] = {
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
     "risk-fix-fencing-stopped": "find the cause with `hbctl fence test`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "
-    "any `takeover: manual` from hbcore.yaml. If the risk stale-data is listed, fix that first",
+    "any `failover: manual` from hbcore.yaml. If the risk stale-data is listed, fix that first",
     # Lists
     "risk-state-open": "open",
     "risk-state-accepted": "accepted",

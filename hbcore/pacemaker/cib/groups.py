@@ -165,9 +165,9 @@ def update_member(cib: Element, member: str, parameters: Mapping[str, str], poli
     with ids.ensure_unique(cib):
         _update_parameters(primitive, primitives.from_element(primitive).with_parameters(parameters))
         policies.set_policy(primitive, policy)
-        if is_promotable and "promoted_monitor" in policy:
-            policies.set_promoted_monitor(cib, primitive, policy["promoted_monitor"])
-    if policy.keys() & {"monitor", "promoted_monitor"}:
+        if is_promotable and "promoted_monitor_interval" in policy:
+            policies.set_promoted_monitor(cib, primitive, policy["promoted_monitor_interval"])
+    if policy.keys() & {"monitor_interval", "promoted_monitor_interval"}:
         policies.require_distinct_intervals(primitive)
 
 

@@ -1,14 +1,14 @@
 """Express the resource policy of hbcore.yaml as operations and meta attributes of a CIB primitive.
 
-- `monitor` is the interval of the recurring monitor operation; "never" disables it.
-- `start`, `stop` and `status` are the timeouts of the start, stop and monitor operations.
+- `monitor_interval` is the interval of the recurring monitor operation; "never" disables it.
+- `start_timeout`, `stop_timeout` and `monitor_timeout` are the timeouts of those operations.
 - `restarts` is one less than migration-threshold, which also counts the failure that moves the resource.
 - `on_fail` is migration-threshold=1 for "move", and the monitor's on-fail for "ignore".
 - `failure_timeout` is failure-timeout.
 
-Only Pacemaker has `promote` and `demote` (timeouts), `promoted_monitor` (the interval of the promoted role's monitor)
-and `meta.NAME` (any meta attribute). A monitor without a role does not cover promoted instances, and Pacemaker tells
-the monitors of a resource apart by their interval.
+Only Pacemaker has `promote_timeout`, `demote_timeout`, `promoted_monitor_interval` and `meta.NAME` (any meta
+attribute). A monitor without a role does not cover promoted instances, and Pacemaker tells the monitors of a resource
+apart by their interval.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from hbcore.pacemaker.cib.meta import parse_interval_ms
 from hbcore.pacemaker.cib.primitives import DEFAULT_OP_TIMEOUT_S, MONITOR_INTERVAL_S
 
 DEFAULT_INTERVAL = f"{MONITOR_INTERVAL_S}s"
-PROMOTION_KEYS = ("promote", "demote", "promoted_monitor")
-_ACTIONS = {"start": "start", "stop": "stop", "status": "monitor", "promote": "promote", "demote": "demote"}  # by key
+PROMOTION_KEYS = ("promote_timeout", "demote_timeout", "promoted_monitor_interval")
+_ACTIONS = {f"{action}_timeout": action for action in ("start", "stop", "monitor", "promote", "demote")}  # by key
 _POLICY_ATTRIBUTES = ("migration-threshold", "failure-timeout")  # meta attributes that have a key of their own
 
 
 def set_policy(primitive: Element, policy: Mapping[str, str]) -> None:
     """Apply values in the notation of hbcore.yaml, by key. "" restores the default. New IDs may be duplicates.
 
-    `promoted_monitor` is left to `set_promoted_monitor`.
+    `promoted_monitor_interval` is left to `set_promoted_monitor`.
     """
-    if (interval := policy.get("monitor")) is not None:
+    if (interval := policy.get("monitor_interval")) is not None:
         _set_op_attribute(primitive, "monitor", "enabled", "false" if interval == MONITOR_NEVER else "")
         if interval != MONITOR_NEVER:
             _ensure_op(primitive, "monitor").set("interval", _add_unit(interval) or DEFAULT_INTERVAL)
@@ -109,8 +109,8 @@ def read_policy(primitive: Element) -> dict[str, str]:
     meta = attributes.read_values(primitive)
     threshold = meta.get("migration-threshold", "")
     policy = {
-        "monitor": MONITOR_NEVER if settings.get("enabled") == "false" else settings.get("interval", ""),
-        "promoted_monitor": "" if promoted is None else promoted.get("interval", ""),
+        "monitor_interval": MONITOR_NEVER if settings.get("enabled") == "false" else settings.get("interval", ""),
+        "promoted_monitor_interval": "" if promoted is None else promoted.get("interval", ""),
         "on_fail": "ignore" if settings.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
         "restarts": str(int(threshold) - 1) if threshold.isdecimal() and int(threshold) > 1 else "",
         "failure_timeout": meta.get("failure-timeout", ""),

@@ -34,7 +34,7 @@ groups:
   192.168.100.101:
     name: database
     resources:
-      database: {monitor: 1}
+      database: {monitor_interval: 1}
 """
 
 

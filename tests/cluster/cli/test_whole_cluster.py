@@ -48,7 +48,7 @@ def configure(c: Cluster, nodes: Sequence[str]) -> None:
             config / "haresources",
             f"node1 {DB}/24/eth0 logged::db\nnode2 {APP}/24/eth0 logged::app\nnode1 {SPARE}/24/eth0 logged::spare\n",
         )
-        groups = f"groups:\n  {DB}: {{exclusive: true}}\n  {APP}: {{exclusive: true, after: [{DB}]}}\n"
+        groups = f"groups:\n  {DB}: {{exclusive: true}}\n  {APP}: {{exclusive: true, starts_after: [{DB}]}}\n"
         write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{groups}fencing:\n{devices}")
         (config / "authkeys").write_text("auth 1\n1 sha256 00112233445566778899aabbccddeeff\n")
         (config / "bin").mkdir()

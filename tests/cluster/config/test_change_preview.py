@@ -113,7 +113,7 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     assert SECOND in read_addresses(c, "node1")
     change("resource", "add", SECOND, "marker", "--on-fail", "ignore")
     assert (c.directory("node1", "log") / "marker").exists()
-    change("resource", "check", "marker", "--exec", "touch /var/log/checked")
+    change("resource", "check", "marker", "--run", "touch /var/log/checked")
     until((c.directory("node1", "log") / "checked").exists, 30)
 
     change("resource", "disable", "marker", "--yes")

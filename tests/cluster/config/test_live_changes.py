@@ -40,7 +40,7 @@ groups:
   {OTHER_IP}:
     name: other
     checks: [page]
-    after: [{VIP}]
+    starts_after: [{VIP}]
     hooks: {{active: "sh -c 'touch /var/log/active-$HBCORE_GROUP'"}}
 """
 EDIT_COUNT = 200

@@ -72,7 +72,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
             write_secret(cluster.directory(node, "config") / "secrets/initial", b"CANARYinitial\n")
         cluster.start()
         until(lambda: _list_contacts(cluster) == {"two-way"}, 60)
-        options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor=1")
+        options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor_interval=1")
         added = _edit_group(cluster, PASSWORD, "add", f"{VIP}/24", VAULT, *options)
         assert added.code == 0 and "CANARY" not in added.out + added.err, added
         until(lambda: _runs_on_preferred_node(cluster), 60)  # it may first start on a node that has reloaded earlier

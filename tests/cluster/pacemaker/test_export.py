@@ -33,7 +33,7 @@ YAML = f"""groups:
   {VIP}: {{failback: manual}}
   {LEDGER_VIP}:
     resources:
-      vault: {{monitor: never, params: {{password_file: secrets/vault}}}}
+      vault: {{monitor_interval: never, params: {{password_file: secrets/vault}}}}
 """
 
 

@@ -147,7 +147,7 @@ def test_daemon_crashes_and_hot_restarts_on_three_nodes_lose_no_requests(c: Clus
 
 @pytest.mark.system
 def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster) -> None:
-    write_config(c, f"{WITNESS}groups:\n  192.168.100.100: {{takeover: manual}}\n")
+    write_config(c, f"{WITNESS}groups:\n  192.168.100.100: {{failover: manual}}\n")
     start_cluster(c)
     with assert_no_split_brain(c):
         c.power_off("node1")

@@ -62,7 +62,7 @@ def keep_pid_file_stale(c: DatabaseCluster) -> None:
 
 @on_topologies(system=(PAIR,), slow=(THREE_NODES,))
 def test_stop_timeout_causes_fencing_although_the_status_says_stopped(topology: Topology) -> None:
-    with build_cluster(topology, "db: {stop: 3}") as c:
+    with build_cluster(topology, "db: {stop_timeout: 3}") as c:
         closes_first = "case $1 in stop) : >/run/closed ;; status) [ ! -e /run/closed ] || alive() { false; } ;; esac"
         patch_script(c, "node1", closes_first)
         c.configure("node1", "db-stop-seconds", 600)

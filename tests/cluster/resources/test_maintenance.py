@@ -53,7 +53,7 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
     write_file(config / "authkeys", f"auth 1\n1 sha1 {secrets.token_hex(32)}\n", 0o600)
     (config / "resource.d").mkdir()
     write_file(config / "resource.d/site", INIT_SCRIPT, 0o755)
-    settings = f"groups:\n  {VIP}:\n    exclusive: false\n    resources:\n      site: {{monitor: 1}}\n"
+    settings = f"groups:\n  {VIP}:\n    exclusive: false\n    resources:\n      site: {{monitor_interval: 1}}\n"
     write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{settings}")
     with Cluster(config=config) as c:
         c.start()

@@ -122,7 +122,7 @@ def test_nfs_database_keeps_its_rows_through_a_move_and_a_power_loss(tmp_path: P
         os.chmod(directory, 0o755)  # the mysql user creates the files and cannot enter `tmp_path`
         init_database(Path(directory) / "mysql")
         shutil.copytree(Path(directory) / "mysql", tmp_path / "files/mysql")
-    with make_cluster(tmp_path, DATABASE, "resources: {mysql: {start: 300, stop: 120}}") as cluster:
+    with make_cluster(tmp_path, DATABASE, "resources: {mysql: {start_timeout: 300, stop_timeout: 120}}") as cluster:
         assert cluster.run("files", START_NFS_SERVER).strip() == "4"
         cluster.run("files", "cp -r /run/host/mysql /run/data/ && chown -R mysql: /run/data/mysql")
         for name in ("one", "two"):

@@ -139,7 +139,7 @@ def test_hung_stop_blocks_the_group_and_the_disk_is_never_mounted_twice(tmp_path
         line = (config / "haresources").read_text().rstrip()
         (config / "haresources").write_text(f"{line} stuck\n")
         (config / "hbcore.yaml").write_text(
-            f"schema: 1\ngroups:\n  {VIP}:\n    resources:\n      stuck: {{stop: 1, status: 1}}\n"
+            f"schema: 1\ngroups:\n  {VIP}:\n    resources:\n      stuck: {{stop_timeout: 1, monitor_timeout: 1}}\n"
         )
         script = config / "resource.d/stuck"
         script.parent.mkdir(exist_ok=True)

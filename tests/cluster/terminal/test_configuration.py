@@ -124,12 +124,12 @@ def test_constraint_is_added_by_mouse_and_removed(c: Cluster, tui: Tmux) -> None
     tui.click("a Add")
     tui.click("^R Review")
     tui.confirm(by_mouse=True)
-    assert all("together" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
+    assert all("runs_with" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
     tui.hides("$ hbctl")
     tui.select("web")
     tui.press_until("DC", has_dialog)
     tui.confirm()
-    until(lambda: not any("together" in text for text in read_on_all_nodes(c, "hbcore.yaml")), 60)
+    until(lambda: not any("runs_with" in text for text in read_on_all_nodes(c, "hbcore.yaml")), 60)
 
 
 @pytest.mark.slow

@@ -41,7 +41,7 @@ groups:
   {GROUP}:
     exclusive: false
     resources:
-      httpd: {{stop: 1, monitor: 600}}
+      httpd: {{stop_timeout: 1, monitor_interval: 600}}
 """
 WRITES = {
     "the script itself hangs": "echo x >{disk}/file",

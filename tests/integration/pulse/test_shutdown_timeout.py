@@ -14,7 +14,7 @@ from tests.support.config.profiles import parse_valid
     [
         ("hooks: {stop: a}", 300),
         ("hooks: {stop: [a, {run: b, timeout: 10m}]}", 60 + 30 + 600 + 30),
-        ("resources: {httpd: {stop: 600}}", 600 + 30),
+        ("resources: {httpd: {stop_timeout: 600}}", 600 + 30),
     ],
 )
 def test_shutdown_outlasts_the_timeouts_of_stops_and_hooks(options: str, seconds: int) -> None:

@@ -45,7 +45,7 @@ groups:
     exclusive: true
     resources:
       httpd:
-        monitor: 1
+        monitor_interval: 1
         check: {{http: "http://127.0.0.1/", interval: 2}}
 """
 # The lab's web server, whose operations fail with the text of /etc/ha.d/OPERATION-error while that file exists.

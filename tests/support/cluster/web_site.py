@@ -18,7 +18,7 @@ from tests.support.paths import ROOT
 
 NEEDED_PROGRAMS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
 DATABASE_TIMEOUT_S = 60  # enough to start or stop a database on two busy cores
-FAST_MONITOR = "{monitor: 1}"  # a killed service is noticed within a second, not ten
+FAST_MONITOR = "{monitor_interval: 1}"  # a killed service is noticed within a second, not ten
 
 
 @contextmanager

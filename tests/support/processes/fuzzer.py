@@ -46,7 +46,7 @@ VALID_WORDS: dict[str, list[str]] = {  # by a part of the parameter's name
     "group": [VIP, "web"],
     "resource": ["db", "db::a=b"],
     "verb": ["acknowledge", "if-off", *CommandVerb],
-    "": ["node2", "web", "1", "5m", "eth0", "deadtime", "monitor=5", "10.0.0.1:80", "/bin/true", "conf"],
+    "": ["node2", "web", "1", "5m", "eth0", "deadtime", "monitor_interval=5", "10.0.0.1:80", "/bin/true", "conf"],
 }
 FILES = {
     "ha.cf": "mcast eth0 225.100.0.1 694 1 0\nnode node1 node2\nping 192.168.100.254\nkeepalive 1\n",
@@ -61,7 +61,7 @@ groups:
     exclusive: false
     checks: [a]
     resources:
-      db: {{monitor: 30, params: {{password_file: secrets/db}}}}
+      db: {{monitor_interval: 30, params: {{password_file: secrets/db}}}}
 """,
     "secrets/db": "CANARY\n",
     "resource.d/db": "#!/bin/sh\n",

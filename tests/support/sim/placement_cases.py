@@ -59,14 +59,14 @@ def _draw_constraints(rng: RandomStream, groups: list[GroupDef]) -> tuple[GroupD
     for number, name in enumerate(order[1:], 1):
         other = rng.choice(order[:number])
         if rng.chance(0.25):
-            by_name[name] = replace(by_name[name], together=(other,))
+            by_name[name] = replace(by_name[name], runs_with=(other,))
             colocated[name] |= colocated[other]
         elif rng.chance(0.25):
-            by_name[name] = replace(by_name[name], after=(other,))
+            by_name[name] = replace(by_name[name], starts_after=(other,))
     names = list(by_name)
     for number, name in enumerate(names):
         allowed = [other for other in names[:number] if colocated[name].isdisjoint(colocated[other])]
-        by_name[name] = replace(by_name[name], apart=tuple(other for other in allowed if rng.chance(0.35)))
+        by_name[name] = replace(by_name[name], never_with=tuple(other for other in allowed if rng.chance(0.35)))
     return tuple(by_name.values())
 
 
@@ -183,7 +183,9 @@ class PlacementCase:
     def _has_prerequisites(self, name: str) -> bool:
         """True unless the group depends on one that is not running."""
         group = next(group for group in self.config.groups if group.name == name)
-        return all(self.locate()[other] and self._has_prerequisites(other) for other in (*group.after, *group.together))
+        return all(
+            self.locate()[other] and self._has_prerequisites(other) for other in (*group.starts_after, *group.runs_with)
+        )
 
     def _read_state(self) -> object:
         """Return the locations, and the operator's overrides as each node has them."""

@@ -169,7 +169,7 @@ class RealHbcored(RealSubject):
     def boot(self) -> None:
         case = self.case
         names = [f"test:{resource}" for resource in self.resources]
-        policy = {"monitor": 1, "settle": 1, "restarts": case.restarts, "on_fail": case.on_fail}
+        policy = {"monitor_interval": 1, "settle": 1, "restarts": case.restarts, "on_fail": case.on_fail}
         policy |= dict.fromkeys(("start", "stop", "status"), TIMEOUT_S)
         group = {"exclusive": case.exclusive, "failback": "manual", "resources": dict.fromkeys(self.resources, policy)}
         settings = {

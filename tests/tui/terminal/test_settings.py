@@ -41,15 +41,6 @@ def test_saving_a_setting_rewrites_only_its_line(path: Path) -> None:
     assert settings.load(path).keys == {} and path.read_text().startswith("# mine\nglyphs")
 
 
-@pytest.mark.parametrize(("line", "replacement"), [("colours nord", "theme"), ("key ui.ran f5", "ui.log")])
-def test_former_name_is_rejected_with_its_replacement(path: Path, line: str, replacement: str) -> None:
-    path.parent.mkdir()
-    path.write_text(line)
-    loaded = HbApp().load_settings()
-    assert (loaded.theme, loaded.keys) == ("", {})
-    assert [error.rpartition("; ")[2] for error in loaded.errors] == [f"did you mean {replacement}?"]
-
-
 def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
     path.parent.mkdir()
     path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ntheme hbtui-light\n')

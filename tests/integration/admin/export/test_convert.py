@@ -50,8 +50,8 @@ def read_pairs(parent: Element, path: str) -> dict[str, str]:
         (f"{VIP} mysql", "", "haresources:1 export-exclusive-unfenced"),
         (VIP, render_fencing(["node1"]), "hbcore.yaml:2 export-unfenced-nodes"),
         (VIP, "guard: required", "hbcore.yaml:2 export-guard-required"),
-        (VIP, options("name: web", "takeover: manual"), "hbcore.yaml:5 export-takeover"),
-        (VIP, options("takeover: after 5m"), "hbcore.yaml:4 export-takeover"),
+        (VIP, options("name: web", "failover: manual"), "hbcore.yaml:5 export-takeover"),
+        (VIP, options("failover: after 5m"), "hbcore.yaml:4 export-takeover"),
         (VIP, CHECK + options("checks: web", "all_fail: stop"), "hbcore.yaml:2 export-check-required"),
         (f"{VIP} ipvsadm::rules", FENCING, "haresources:1 export-no-agent"),
         (f"{VIP} systemd:app.target", FENCING, "haresources:1 export-no-agent"),
@@ -94,7 +94,9 @@ def test_settings_without_equivalent_are_reported_at_their_lines(tmp_path: Path)
 
 def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Path) -> None:
     line = f"{VIP}/eth0:1/10.0.0.255 fd00::5/64 Filesystem::/dev/sdb::/srv httpd::a named2 systemd:db MailTo::root"
-    yaml = FENCING + options("resources: {db: {monitor: 2.5, stop: 120, on_fail: move}, httpd: {restarts: 1}}")
+    yaml = FENCING + options(
+        "resources: {db: {monitor_interval: 2.5, stop_timeout: 120, on_fail: move}, httpd: {restarts: 1}}"
+    )
     members = {p.get("id"): p for p in read_cib(export(write_cluster(tmp_path, line, yaml))).iterfind(".//group/*")}
     assert {name: primitives.format_spec(primitives.from_element(p)) for name, p in members.items()} == {
         "ip-10.0.0.100": "ocf:heartbeat:IPaddr2::ip=10.0.0.100::cidr_netmask=24::nic=eth0::iflabel=1"
@@ -107,10 +109,10 @@ def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Pat
         "MailTo": "ocf:heartbeat:MailTo::email=root",
     }
     assert policies.read_policy(members["db"]) == {
-        "monitor": "2500ms",
-        "start": "60s",
-        "stop": "120s",
-        "status": "20s",
+        "monitor_interval": "2500ms",
+        "start_timeout": "60s",
+        "stop_timeout": "120s",
+        "monitor_timeout": "20s",
         "on_fail": "move",
         "failure_timeout": "600s",
     }
@@ -119,7 +121,7 @@ def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Pat
 
 
 def test_unmonitored_resource_has_only_a_probe(tmp_path: Path) -> None:
-    yaml = options("resources: {httpd: {monitor: never, status: 7}}")
+    yaml = options("resources: {httpd: {monitor_interval: never, monitor_timeout: 7}}")
     operations = read_cib(export(write_cluster(tmp_path, f"{VIP} httpd", yaml))).iterfind(".//*[@id='httpd']//op")
     monitors = [op for op in operations if op.get("name") == "monitor"]
     assert [(op.get("interval"), op.get("timeout"), op.get("enabled")) for op in monitors] == [("0s", "7s", None)]

@@ -52,13 +52,17 @@ def fenced(count: int, groups: str = "") -> str:
 
 CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
     "preferences": (THREE_GROUPS, fenced(4, f"{A}: {{prefer: [node4, node3]}}, {B}: {{failback: manual}}"), 4),
-    "together": (THREE_GROUPS, fenced(3, f"{A}: {{together: {C}}}, {B}: {{together: {A}, failback: manual}}"), 3),
-    "after": (THREE_GROUPS, fenced(3, f"{A}: {{after: [{B}, {C}]}}"), 3),
-    "apart": (THREE_GROUPS, fenced(3, f"{A}: {{apart: {B}}}"), 3),
-    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{apart: [{B}, {C}]}}, {B}: {{apart: {C}}}"), 3),
-    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{apart: {B}}}"), 3),
-    "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{apart: {A}, failback: manual}}"), 2),
-    "disabled": (SAME_NODE, fenced(2, f"{A}: {{resources: {{named: {{disabled: true}}}}}}, {B}: {{together: {A}}}"), 2),
+    "together": (THREE_GROUPS, fenced(3, f"{A}: {{runs_with: {C}}}, {B}: {{runs_with: {A}, failback: manual}}"), 3),
+    "after": (THREE_GROUPS, fenced(3, f"{A}: {{starts_after: [{B}, {C}]}}"), 3),
+    "apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
+    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: [{B}, {C}]}}, {B}: {{never_with: {C}}}"), 3),
+    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
+    "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{never_with: {A}, failback: manual}}"), 2),
+    "disabled": (
+        SAME_NODE,
+        fenced(2, f"{A}: {{resources: {{named: {{disabled: true}}}}}}, {B}: {{runs_with: {A}}}"),
+        2,
+    ),
     "witness": (SAME_NODE, fenced(3, f"{A}: {{name: mysql}}") + "witness: [node2]", 3),
     "unfenced-witness": (f"node1 {A}/24 httpd", "witness: [node2]", 3),
     "quorum-device": (SAME_NODE, fenced(2) + "witness: [node3]", 3),
@@ -140,7 +144,7 @@ def iter_hbcored_placements(config: ClusterConfig) -> Iterator[Placement]:
     machines = {machine.name: machine for machine in world.machines}
 
     def settle() -> Placement:
-        world.run(SETTLE_S * max(1 + len(group.apart) for group in groups))  # each move delays the next
+        world.run(SETTLE_S * max(1 + len(group.never_with) for group in groups))  # each move delays the next
         return {g.name: world.machines[index].name for g in config.groups for index in world.active_nodes(g.name)}
 
     for machine in world.machines:
@@ -246,7 +250,7 @@ def test_failing_link_check_moves_groups_and_stops_only_those_that_ask_for_it(tm
 
 
 def test_after_waits_for_the_other_group_but_does_not_follow_its_stop(tmp_path: Path) -> None:
-    config_dir = write_cluster(tmp_path, SAME_NODE, fenced(2, f"{A}: {{after: {B}}}"))
+    config_dir = write_cluster(tmp_path, SAME_NODE, fenced(2, f"{A}: {{starts_after: {B}}}"))
     scheduler = Scheduler(export(config_dir), tmp_path)
     stop = ("--meta", "--set-parameter=target-role", "--parameter-value=Stopped")
     run_tool("crm_resource", f"--resource=group-{B}", *stop, cib=scheduler.cib)

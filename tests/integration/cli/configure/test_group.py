@@ -78,17 +78,25 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
         "      ocf:heartbeat:mysql::datadir=/srv/mysql\n"
     )
     assert read_files(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
-        "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {status: 40}\n"
-        "      mysql: {start: 120, stop: 120, status: 30}\n    failback: manual\n"
+        "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {monitor_timeout: 40}\n"
+        "      mysql: {start_timeout: 120, stop_timeout: 120, monitor_timeout: 30}\n    failback: manual\n"
     )
     assert not has_errors(run_preflight(place).problems)
-    edits = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--policy", "mysql:stop=300")
+    edits = (
+        "--add",
+        "192.168.100.111",
+        "--set",
+        "Filesystem",
+        SHOP[1] + "::noatime",
+        "--policy",
+        "mysql:stop_timeout=300",
+    )
     hbctl_ok(place, "group", "edit", "shop", *edits, "--prefer", "node1", "--exclusive")
     assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in read_files(place)["haresources"]
-    assert "{start: 120, stop: 300, status: 30}" in read_files(place)["hbcore.yaml"]
+    assert "{start_timeout: 120, stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"]
     hbctl_ok(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
     assert f"192.168.100.111 \\\n      {SHOP[2]}" in read_files(place)["haresources"]
-    assert "{start: 120, stop: 300, status: 30}" in read_files(place)["hbcore.yaml"], (
+    assert "{start_timeout: 120, stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"], (
         "reordering a resource keeps its settings"
     )
     hbctl_ok(place, "group", "delete", "192.168.100.110")

@@ -59,12 +59,12 @@ def read_files(place: Path) -> tuple[str, str]:
 def test_group_commands_can_be_repeated(place: Path) -> None:
     change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --failback 5m --runs-with web")
     group = load_group(place, 2)
-    assert (group.failback_delay_ns, group.together) == (300 * SECOND, (WEB,))
+    assert (group.failback_delay_ns, group.runs_with) == (300 * SECOND, (WEB,))
     change(
         place, "group edit db --add 192.168.100.111 --add named::x=1 --after Filesystem --runs-with '' --failback ''"
     )
     group = load_group(place, 2)
-    assert ([r.name for r in group.resources[1:]], group.together) == (["192.168.100.111", "Filesystem", "named"], ())
+    assert ([r.name for r in group.resources[1:]], group.runs_with) == (["192.168.100.111", "Filesystem", "named"], ())
     change(place, "group edit db --drop named --set 192.168.100.111 192.168.100.112")
     change(place, "group edit web --starts-after db")
     change(place, "group delete db")
@@ -126,13 +126,13 @@ def test_repeated_drop_does_not_remove_a_second_instance(place: Path) -> None:
 
 def test_group_and_its_checks_are_one_change(place: Path) -> None:
     checks = "--resource-check 2 'http=http://127.0.0.1/?a:b=c' --resource-check 2 fall=4 --check up link=lo"
-    change(place, f"group add 192.168.100.110 named --name db --policy 2:stop=99 {checks} --all-fail stop")
+    change(place, f"group add 192.168.100.110 named --name db --policy 2:stop_timeout=99 {checks} --all-fail stop")
     group = load_group(place, 2)
     check = group.resources[1].check
     assert check and (check.target, check.fall) == ("http://127.0.0.1/?a:b=c", 4)
     assert ([item.name for item in group.checks], group.all_fail) == (["up"], AllFail.STOP)
     described = read_group_definition(AdminContext(config_dir=place), "db")
-    assert (described.members[1].policy, described.members[1].check["fall"]) == ({"stop": "99"}, "4")
+    assert (described.members[1].policy, described.members[1].check["fall"]) == ({"stop_timeout": "99"}, "4")
     assert (described.checks, described.all_fail) == ({"up": {"link": "lo"}}, "stop")
     assert hbctl(place, "group edit db --check up port=1")[1]["error"]["code"] == "group-bad-check"
     change(place, "group edit db --resource-check named '' --check up ''")
@@ -180,7 +180,7 @@ def test_change_of_a_shared_check_names_the_other_groups(place: Path) -> None:
 
 
 def test_checks_are_set_changed_and_removed(place: Path) -> None:
-    change(place, "resource check httpd --exec 'test -e /' --user root --fall 3")
+    change(place, "resource check httpd --run 'test -e /' --user root --fall 3")
     change(place, "resource check httpd --tcp 80 --interval 5s")
     change(place, "group check web --http http://127.0.0.1/health --all-fail stop")
     change(place, "group check web --rise 4")
@@ -205,7 +205,7 @@ def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     assert hbctl(place, "constraint add dns never-with web")[1]["changed"] is False
     listed = {(item["group"], item["kind"], item["other"]) for item in hbctl(place, "constraint list")[1]}
     assert listed == {("web", "starts-after", "dns"), ("web", "never-with", "dns")}
-    assert (load_group(place, 0).after, load_group(place, 1).apart) == ((DNS,), (WEB,))
+    assert (load_group(place, 0).starts_after, load_group(place, 1).never_with) == ((DNS,), (WEB,))
     assert hbctl(place, "constraint add dns starts-after web")[0] == 1
     assert "`runs-with` of web" in hbctl(place, f"constraint add web runs-with {WEB}")[1]["error"]["text"]
     change(place, "constraint remove dns never-with web")
@@ -253,7 +253,7 @@ def test_invalid_request_changes_nothing(place: Path, line: str, code: str) -> N
 def test_disabled_resource_stays_disabled_when_it_gets_another_agent(place: Path) -> None:
     change(place, "resource set httpd --stop-timeout 99")
     change(place, "resource disable httpd")
-    assert read_group_definition(AdminContext(config_dir=place), "web").members[1].policy == {"stop": "99"}
+    assert read_group_definition(AdminContext(config_dir=place), "web").members[1].policy == {"stop_timeout": "99"}
     change(place, "group edit web --set httpd named")
     (resource,) = load_group(place, 0).disabled
     assert resource.name == "named" and resource.policy.stop_ns != 99 * SECOND
@@ -262,7 +262,7 @@ def test_disabled_resource_stays_disabled_when_it_gets_another_agent(place: Path
 def test_reordered_instances_of_an_agent_keep_their_own_policies(place: Path) -> None:
     """They differ only in their passwords, so they are named by position."""
     (place / "haresources").write_text(f"node1 {WEB} named::password=a named::password=b\n")
-    policies = "{'named::2': {stop: 22}, 'named::1': {stop: 11}}"
+    policies = "{'named::2': {stop_timeout: 22}, 'named::1': {stop_timeout: 11}}"
     (place / "hbcore.yaml").write_text(f"schema: 1\ngroups:\n  {WEB}:\n    resources: {policies}\n")
     assert hbctl(place, f"group edit {WEB} --start-order named::2 --start-order named::1")[0] == 0
     resources = load_group(place, 0).resources[1:]

@@ -124,7 +124,7 @@ def test_new_clones_and_their_operations(tmp_path: Path, monkeypatch: pytest.Mon
     assert c.refuse(f"group add {dummy} --meta clone-max=2") == "pcmk-meta-clone"
     c.change(f"group add {dummy} ocf:heartbeat:Dummy --name pair --clone yes")
     assert c.find("clone[@id='pair']/group") and c.locate("pair-dummy") == list(NODES)
-    add = "group add ocf:pacemaker:Stateful --name db --clone promotable --policy 1:monitor=30"
+    add = "group add ocf:pacemaker:Stateful --name db --clone promotable --policy 1:monitor_interval=30"
     c.change(add)
     assert c.is_unchanged_by(add) and c.find("clone[@id='db']/meta_attributes/nvpair[@name='notify']")
     assert [op.get("interval") for op in c.find("clone[@id='db']//op")] == ["30s", "31s"]

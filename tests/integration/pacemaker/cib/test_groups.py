@@ -366,7 +366,7 @@ def test_diff_hides_all_of_a_password_that_looks_like_two_parameters(cib: Elemen
 
 
 def test_reordered_resource_keeps_its_id_and_its_policy_is_read_back(cib: Element) -> None:
-    policy = {"monitor": "30s", "stop": "99s", "restarts": "2", "failure_timeout": "60s"}
+    policy = {"monitor_interval": "30s", "stop_timeout": "99s", "restarts": "2", "failure_timeout": "60s"}
     settings = GroupSettings(policy=[f"3:{key}={value}" for key, value in policy.items()])
     request = EditGroup(
         group="shop",

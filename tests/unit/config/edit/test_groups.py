@@ -160,12 +160,13 @@ def resources_with_policies(files: GroupFiles) -> dict[str, set[str]]:
 def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
     yaml = (
         "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  # the shop\n  10.0.0.1:\n    resources:\n"
-        "      Filesystem: {stop: 120}   # slow\n      httpd:\n        monitor: 30\n  named::x: {exclusive: false}\n"
+        "      Filesystem: {stop_timeout: 120}   # slow\n      httpd:\n        monitor_interval: 30\n"
+        "  named::x: {exclusive: false}\n"
     )
     first = GroupFiles("n 10.0.0.1 Filesystem::/a::/a httpd\nm named::x\n", yaml)
     two = edit(first, 0, GroupEdit(added=[(1, "Filesystem::/b::/b")]))  # a bare "Filesystem" is now ambiguous
     assert resources_with_policies(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named::x": set()}
-    assert "{stop: 120}   # slow" in two.yaml and "# it is quick" in two.yaml
+    assert "{stop_timeout: 120}   # slow" in two.yaml and "# it is quick" in two.yaml
     assert edit(two, 0, GroupEdit(removed=[2])) == first
     third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(exclusive=True))
     assert resources_with_policies(third) == {"10.0.0.1": {"Filesystem", "httpd"}, "named::x": set(), "named::y": set()}
@@ -191,20 +192,22 @@ def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
         "schema: 1\r\ngroups:\r\n    10.0.0.2:\r\n        exclusive: false\r\n",
         "schema: 1\ngroups: {10.0.0.2: {exclusive: false}}\n",
         "groups:\n  10.0.0.2:\n    exclusive: false\n\nschema: 1   # end",
-        "schema: 1\ngroups:\n  10.0.0.2:\n    resources:\n      httpd: {stop: 5}\n\n# the end\n",
+        "schema: 1\ngroups:\n  10.0.0.2:\n    resources:\n      httpd: {stop_timeout: 5}\n\n# the end\n",
     ],
 )
 def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml: str) -> None:
     before = GroupFiles("n 10.0.0.1 mysql\nn 10.0.0.2 httpd\n", yaml)
-    policies = {1: {"start": "120", "stop": "90"}}
+    policies = {1: {"start_timeout": "120", "stop_timeout": "90"}}
     after = edit(before, 0, GroupEdit(exclusive=False, policies=policies))
     by_group = resources_with_policies(after)
     assert by_group.pop("10.0.0.1") == {"mysql"} and by_group == (resources_with_policies(before) if yaml else {})
     assert diff_lines(yaml, after.yaml)[0] <= {
         number for number, line in enumerate(yaml.split("\n")) if "{" in line or "~" in line or not line
     }
-    updated = edit(after, 0, GroupEdit(exclusive="auto", policies={1: {"start": "121", "monitor": "never"}}))
-    assert "start: 121, stop: 90, monitor: never" in updated.yaml
+    updated = edit(
+        after, 0, GroupEdit(exclusive="auto", policies={1: {"start_timeout": "121", "monitor_interval": "never"}})
+    )
+    assert "start_timeout: 121, stop_timeout: 90, monitor_interval: never" in updated.yaml
     assert (
         next(
             settings.exclusive for settings in hbcore_yaml.parse(updated.yaml)[0].groups if settings.group == "10.0.0.1"
@@ -220,7 +223,7 @@ def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml:
 )
 def test_constraints_follow_a_renamed_group(change: GroupEdit, old: str, new: str) -> None:
     yaml = (
-        "schema: 1\ngroups:\n  10.0.0.1: {name: web}\n  10.0.0.2:\n    together: 10.0.0.1  # comment\n"
-        "  10.0.0.3: {after: [10.0.0.2, 10.0.0.1], apart: web}\n"
+        "schema: 1\ngroups:\n  10.0.0.1: {name: web}\n  10.0.0.2:\n    runs_with: 10.0.0.1  # comment\n"
+        "  10.0.0.3: {starts_after: [10.0.0.2, 10.0.0.1], never_with: web}\n"
     )
     assert edit(GroupFiles("n 10.0.0.1\nn 10.0.0.2\nn 10.0.0.3\n", yaml), 0, change).yaml == yaml.replace(old, new)

@@ -124,7 +124,7 @@ def test_unquoted_shell_syntax_causes_a_warning(command: str, operators: list[st
 
 
 def test_editing_a_group_preserves_its_checks() -> None:
-    change = GroupEdit(title="web", replaced={0: "10.0.0.2"}, policies={1: {"monitor": "5"}})
+    change = GroupEdit(title="web", replaced={0: "10.0.0.2"}, policies={1: {"monitor_interval": "5"}})
     edited = group_edit.edit(GroupFiles(HARESOURCES, YAML), 0, change)
     (before,), (after,) = parse_valid("", YAML).groups, parse_valid("", edited.yaml, edited.haresources).groups
     assert (after.name, after.resources[1].policy.monitor_ns) == ("10.0.0.2", 5 * SECOND)

@@ -1,4 +1,4 @@
-"""Test the `together`, `apart` and `after` constraints in hbcore.yaml."""
+"""Test the `runs_with`, `never_with` and `starts_after` constraints in hbcore.yaml."""
 
 from __future__ import annotations
 
@@ -19,25 +19,27 @@ def entries(**kinds: str) -> ConstraintEntries:
 def test_constraints_accept_name_or_title_and_apart_binds_the_later_group() -> None:
     report = ProblemReport("hbcore.yaml")
     first, second, third = apply_constraints(
-        GROUPS, {"10.0.0.1": entries(apart="10.0.0.3"), "10.0.0.2": entries(together="db", after="10.0.0.3")}, report
+        GROUPS,
+        {"10.0.0.1": entries(never_with="10.0.0.3"), "10.0.0.2": entries(runs_with="db", starts_after="10.0.0.3")},
+        report,
     )
     assert report.finish() == () and first.related_groups == ()
-    assert (second.together, second.after, third.apart) == (("10.0.0.1",), ("10.0.0.3",), ("10.0.0.1",))
+    assert (second.runs_with, second.starts_after, third.never_with) == (("10.0.0.1",), ("10.0.0.3",), ("10.0.0.1",))
     assert len({group.digest() for group in (second, GROUPS[1])}) == 2, "constraints are part of the group digest"
 
 
 @pytest.mark.parametrize(
     ("relations", "code"),
     [
-        ({"10.0.0.1": entries(together="10.0.0.2"), "10.0.0.2": entries(after="db")}, "constraint-cycle"),
-        ({"10.0.0.2": entries(together="db", apart="db")}, "constraint-conflict"),
-        ({"10.0.0.1": entries(together="10.0.0.2", apart="10.0.0.2")}, "constraint-conflict"),
+        ({"10.0.0.1": entries(runs_with="10.0.0.2"), "10.0.0.2": entries(starts_after="db")}, "constraint-cycle"),
+        ({"10.0.0.2": entries(runs_with="db", never_with="db")}, "constraint-conflict"),
+        ({"10.0.0.1": entries(runs_with="10.0.0.2", never_with="10.0.0.2")}, "constraint-conflict"),
         (
-            {"10.0.0.3": entries(together="10.0.0.2", apart="db"), "10.0.0.2": entries(together="db")},
+            {"10.0.0.3": entries(runs_with="10.0.0.2", never_with="db"), "10.0.0.2": entries(runs_with="db")},
             "constraint-conflict",
         ),
         (
-            {"10.0.0.2": entries(together="db"), "10.0.0.3": entries(together="db", apart="10.0.0.2")},
+            {"10.0.0.2": entries(runs_with="db"), "10.0.0.3": entries(runs_with="db", never_with="10.0.0.2")},
             "constraint-conflict",
         ),
     ],

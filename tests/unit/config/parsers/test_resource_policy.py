@@ -1,4 +1,4 @@
-"""Test resource policies and the `takeover` and `failback` settings in hbcore.yaml."""
+"""Test resource policies and the `failover` and `failback` settings in hbcore.yaml."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ def yaml_with_policy(policy: str) -> str:
 
 def test_policy_applies_to_its_resource_and_others_keep_defaults() -> None:
     httpd, mysql = parse_policies(
-        yaml_with_policy("{monitor: 30, stop: 120, status: 500ms, restarts: 0, failure_timeout: 3600, on_fail: move}")
+        yaml_with_policy(
+            "{monitor_interval: 30, stop_timeout: 120, monitor_timeout: 500ms, restarts: 0, "
+            "failure_timeout: 3600, on_fail: move}"
+        )
     )
     assert httpd == ResourcePolicy(30 * SECOND, 60 * SECOND, 120 * SECOND, SECOND // 2, 0, 3600 * SECOND, OnFail.MOVE)
     assert mysql == DEFAULT_RESOURCE_POLICY
@@ -31,11 +34,14 @@ def test_settle_time_and_declarations_are_parsed() -> None:
 
 
 def test_monitor_never_disables_monitoring() -> None:
-    assert parse_policies(yaml_with_policy("{monitor: never}"))[0] == ResourcePolicy(monitor_ns=0)
+    assert parse_policies(yaml_with_policy("{monitor_interval: never}"))[0] == ResourcePolicy(monitor_ns=0)
 
 
 def test_group_entry_with_only_a_resource_policy_is_accepted() -> None:
-    assert parse_policies("groups:\n  10.0.0.1:\n    resources: {mysql: {start: 300}}\n")[1].start_ns == 300 * SECOND
+    assert (
+        parse_policies("groups:\n  10.0.0.1:\n    resources: {mysql: {start_timeout: 300}}\n")[1].start_ns
+        == 300 * SECOND
+    )
 
 
 def test_only_a_non_default_policy_changes_the_group_digest() -> None:
@@ -44,18 +50,18 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
         return group.digest()
 
     plain = digest("groups:\n  10.0.0.1: {exclusive: false}\n")
-    assert digest(yaml_with_policy("{monitor: 10}")) == plain, "an explicit default does not change the digest"
-    assert digest(yaml_with_policy("{monitor: 11}")) != plain != digest(yaml_with_policy("{on_fail: ignore}"))
+    assert digest(yaml_with_policy("{monitor_interval: 10}")) == plain, "an explicit default does not change the digest"
+    assert digest(yaml_with_policy("{monitor_interval: 11}")) != plain != digest(yaml_with_policy("{on_fail: ignore}"))
 
 
 @pytest.mark.parametrize(
     ("care", "words"),
     [
-        ("{monitor: 100ms}", "more than once per second"),
-        ("{monitor: 2m}", "use 120"),
-        ("{monitor: 0}", "monitor"),
+        ("{monitor_interval: 100ms}", "more than once per second"),
+        ("{monitor_interval: 2m}", "use 120"),
+        ("{monitor_interval: 0}", "monitor"),
         ("{start: }", "start"),
-        ("{stop: soon}", "soon"),
+        ("{stop_timeout: soon}", "soon"),
         ("{restarts: -1}", "restarts"),
         ("{restarts: many}", "many"),
         ("{restarts: 3x}", "restarts must be an integer from 0 to"),
@@ -72,7 +78,7 @@ def test_invalid_policy_is_reported_with_its_line_number(care: str, words: str) 
 
 
 def test_policy_for_unknown_resource_or_address_is_rejected() -> None:
-    yaml = "groups:\n  10.0.0.1:\n    resources:\n      htpd: {monitor: 30}\n      10.0.0.1: {monitor: 30}\n"
+    yaml = "groups:\n  10.0.0.1:\n    resources:\n      htpd: {restarts: 1}\n      10.0.0.1: {restarts: 1}\n"
     misspelled, address = config_errors("", yaml)
     assert misspelled == "hbcore.yaml:5: error: group 10.0.0.1 has no resource htpd; did you mean httpd?"
     assert address.startswith("hbcore.yaml:6: error: 10.0.0.1 is a virtual IP")
@@ -89,7 +95,7 @@ def test_policy_for_unknown_resource_or_address_is_rejected() -> None:
     ],
 )
 def test_takeover_setting_is_parsed_as_a_delay(said: str, takeover_ns: int) -> None:
-    (group,) = parse_valid("", f"groups: {{10.0.0.1: {{takeover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
+    (group,) = parse_valid("", f"groups: {{10.0.0.1: {{failover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
     assert group.takeover_delay_ns == takeover_ns
 
 

@@ -36,10 +36,10 @@ CASES: dict[str, tuple[Callable[[GroupDef, GroupDef], Groups], list[Step]]] = {
         [("stop", "a", "node1", ""), ("start", "x", "node1", "")],
     ),
     "follower": (
-        lambda a, b: (prefer_node2(a), replace(b, together=("a",))),
+        lambda a, b: (prefer_node2(a), replace(b, runs_with=("a",))),
         [("move", "a", "node1", "node2"), ("move", "b", "node1", "node2")],
     ),
-    "apart": (lambda a, b: (a, replace(b, apart=("a",))), [("move", "b", "node1", "node2")]),
+    "never_with": (lambda a, b: (a, replace(b, never_with=("a",))), [("move", "b", "node1", "node2")]),
     "new group": (lambda a, b: (a, b, prefer_node2(make_group("c", a.prefer))), [("start", "c", "node2", "")]),
     "new resource": (lambda a, b: (make_group("a", a.prefer, "a", "x"), b), [("start", "x", "node1", "")]),
 }

@@ -145,7 +145,7 @@ def test_request_that_reaches_the_owner_much_later_is_void(nodes: int, witnesses
 
 
 @every_topology
-@pytest.mark.parametrize("relation", ["together", "after"])
+@pytest.mark.parametrize("relation", ["runs_with", "starts_after"])
 def test_restart_leaves_dependent_groups_alone(nodes: int, witnesses: int, relation: str) -> None:
     config = build_cluster(nodes, witnesses=witnesses, groups=2, exclusive_groups=1)
     dependent, (base,) = config.groups[0], database_config(nodes, witnesses=witnesses).groups

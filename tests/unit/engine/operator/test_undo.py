@@ -140,7 +140,7 @@ def test_move_to_the_node_of_an_unfinished_undo_leaves_a_lasting_pin() -> None:
 def test_failed_undo_leaves_no_pin_on_a_colocated_group() -> None:
     config = build_cluster(2, 2)
     primary, dependent = (replace(group, prefer=config.nodes, failback=False) for group in config.groups)
-    case = PlacementCase(0, replace(config, groups=(primary, replace(dependent, together=(primary.name,)))))
+    case = PlacementCase(0, replace(config, groups=(primary, replace(dependent, runs_with=(primary.name,)))))
     first, second = case.world.machines
     case.execute(Command(CommandVerb.MOVE, second.name, primary.name), first)
     first.agents[primary.name, primary.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
@@ -164,7 +164,7 @@ def test_temporary_pin_is_removed_although_a_third_node_hears_nobody() -> None:
 def test_start_that_another_group_was_waiting_for_offers_no_undo() -> None:
     config = build_cluster(3, 2)
     first, second = config.groups
-    case = PlacementCase(0, replace(config, groups=(first, replace(second, after=(first.name,)))))
+    case = PlacementCase(0, replace(config, groups=(first, replace(second, starts_after=(first.name,)))))
     machine = case.world.machines[0]
 
     def is_start_undoable() -> bool:

@@ -1,4 +1,4 @@
-"""The constraints `together`, `apart` and `after`, judged by where groups run on two and three simulated nodes."""
+"""The constraints between groups, judged by where groups run on two and three simulated nodes."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def plan(sim: MajoritySim, node: int, command: Command) -> CommandPlan:
 
 @SIZES
 def test_together_group_follows_failover_and_failback(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, together=(DB,)))
+    sim = settled_sim(constrained_config(nodes, runs_with=(DB,)))
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node1"]), (
         "the constraint overrides the preference for node2"
     )
@@ -52,7 +52,7 @@ def test_together_group_follows_failover_and_failback(nodes: int) -> None:
 
 @SIZES
 def test_plan_includes_the_moves_of_colocated_groups(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, together=(DB,)))
+    sim = settled_sim(constrained_config(nodes, runs_with=(DB,)))
     assert plan(sim, 1, Command(CommandVerb.MOVE, "node2", WEB)).refused == "cannot-move"
     move_plan = plan(sim, 1, Command(CommandVerb.MOVE, "node2", DB))
     assert [(step.subject, step.to) for step in move_plan.steps if step.kind == "move"] == [
@@ -68,7 +68,7 @@ def test_plan_includes_the_moves_of_colocated_groups(nodes: int) -> None:
 
 @SIZES
 def test_plan_moves_no_group_to_the_node_being_vacated(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, apart=(DB,)))
+    sim = settled_sim(constrained_config(nodes, never_with=(DB,)))
     for verb in (CommandVerb.STANDBY, CommandVerb.IF_OFF):
         moved = {step.subject: step.to for step in plan(sim, 2, Command(verb, "node1")).steps if step.kind == "move"}
         assert moved == {DB: f"node{nodes}"}, verb
@@ -76,7 +76,7 @@ def test_plan_moves_no_group_to_the_node_being_vacated(nodes: int) -> None:
 
 @SIZES
 def test_apart_groups_share_a_node_only_while_no_other_is_available(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, apart=(DB,)))
+    sim = settled_sim(constrained_config(nodes, never_with=(DB,)))
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node2"])
     for number in range(2, nodes + 1):
         sim.node(number).request_shutdown()
@@ -89,7 +89,7 @@ def test_apart_groups_share_a_node_only_while_no_other_is_available(nodes: int) 
 
 
 def test_apart_constraint_also_applies_to_the_referenced_group() -> None:
-    sim = settled_sim(constrained_config(3, apart=(DB,)))
+    sim = settled_sim(constrained_config(3, never_with=(DB,)))
     sim.node(1).power_off()
     sim.run(2)
     assert (sim.owners(DB), sim.owners(WEB)) == (["node3"], ["node2"]), (
@@ -99,7 +99,7 @@ def test_apart_constraint_also_applies_to_the_referenced_group() -> None:
 
 @SIZES
 def test_after_constraint_delays_the_start_but_does_not_propagate_a_stop(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, after=(DB,)))
+    sim = settled_sim(constrained_config(nodes, starts_after=(DB,)))
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node2"])
     assert sim.node(1).run_command("group-stop", "", DB) == ""
     sim.run(3)
@@ -115,7 +115,7 @@ def test_after_constraint_delays_the_start_but_does_not_propagate_a_stop(nodes: 
 
 
 def test_group_does_not_fail_back_to_a_node_that_its_rival_is_about_to_take() -> None:
-    config = constrained_config(3, apart=(DB,), prefer=("node1", "node2", "node3"))
+    config = constrained_config(3, never_with=(DB,), prefer=("node1", "node2", "node3"))
     sim = settled_sim(config)
     assert sim.node(1).run_command("standby", "node1") == ""
     sim.run(2)
@@ -141,7 +141,7 @@ def test_preview_omits_a_failback_that_the_owner_has_suspended() -> None:
 def test_targets_stay_valid_in_whatever_order_the_groups_move() -> None:
     """Three mutual rivals on two nodes: one that arrives early must not push the others elsewhere."""
     nodes = ("node1", "node2")
-    groups = [GroupDef(name, nodes, (), apart=tuple("abc"[:number])) for number, name in enumerate("abc")]
+    groups = [GroupDef(name, nodes, (), never_with=tuple("abc"[:number])) for number, name in enumerate("abc")]
 
     def assign(locations: tuple[str, ...]) -> dict[str, str]:
         return assign_nodes(

@@ -1,4 +1,4 @@
-"""The `takeover` setting of hbcore.yaml: a group whose owner is lost waits for a command or for a delay.
+"""The `failover` setting of hbcore.yaml: a group whose owner is lost waits for a command or for a delay.
 
 The tests check where the group runs in the simulator.
 """

@@ -276,7 +276,7 @@ def list_previewed_starts(sim: MajoritySim, lost_node: str) -> dict[str, str]:
 def test_confirmation_previews_only_the_starts_that_it_causes() -> None:
     config = build_cluster(5, 2, exclusive_groups=1)
     first, second = sorted(config.groups, key=lambda group: not group.exclusive)
-    sim = MajoritySim(replace(config, groups=(first, replace(second, after=(first.name,)))))
+    sim = MajoritySim(replace(config, groups=(first, replace(second, starts_after=(first.name,)))))
     assert sim.owners(first.name) == ["node2"]
     for number in (2, 1):
         sim.node(number).power_off()

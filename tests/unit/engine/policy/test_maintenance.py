@@ -412,7 +412,7 @@ def test_node_to_which_the_service_was_moved_cannot_become_a_witness() -> None:
 @every_topology
 def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: int) -> None:
     """The exit of the follower must not act on the recorded owner of a group whose own exit is still to come."""
-    sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "together"))
+    sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "runs_with"))
     complete(sim, "maintenance-on")
     first, second = sim.node(1).kernel, sim.node(2).kernel
     first.services, second.services, first.addresses, second.addresses = set(), first.services, set(), first.addresses

@@ -29,7 +29,7 @@ CONFIG = GroupConfigInfo(
     members=[
         ResourceConfigInfo(name="10.0.0.5"),
         ResourceConfigInfo(name="Filesystem"),
-        ResourceConfigInfo(name="httpd", policy={"stop": "99"}, check={"tcp": "127.0.0.1:80", "fall": "3"}),
+        ResourceConfigInfo(name="httpd", policy={"stop_timeout": "99"}, check={"tcp": "127.0.0.1:80", "fall": "3"}),
     ],
     failback="after 5m",
     exclusive=True,
@@ -93,7 +93,7 @@ def test_templates_produce_one_request_with_their_checks() -> None:
     )
     assert proxy.build_request() == AddGroup(
         resources=["10.0.0.5"],
-        settings=GroupSettings(name="proxy", check=[("proxy-exec", "exec=pgrep -x 'haproxy|nginx'")]),
+        settings=GroupSettings(name="proxy", check=[("proxy-run", "run=pgrep -x 'haproxy|nginx'")]),
     )
     assert balancer.build_request() == AddGroup(
         resources=["10.0.0.5", "ldirectord::ldirectord.cf"],
@@ -133,13 +133,18 @@ def test_disk_adjusts_its_type_and_the_data_directory() -> None:
 def test_edit_request_contains_only_the_changes() -> None:
     draft = GroupDraft.from_config("10.0.0.5", CONFIG)
     assert draft.build_request() == EditGroup(group="web")
-    draft.resources[2].values |= {"policy.stop": "", "check.kind": "http", "check.tcp": "", "check.http": "http://a/"}
+    draft.resources[2].values |= {
+        "policy.stop_timeout": "",
+        "check.kind": "http",
+        "check.tcp": "",
+        "check.http": "http://a/",
+    }
     draft.options |= {"failback-delay": "1m", "exclusive": "", "check0.kind": "", "runs-with": "a, b"}
     assert draft.build_request().settings == GroupSettings(
         failback="after 1m",
         auto_exclusive=True,
         runs_with=["a", "b"],
-        policy=["httpd:stop="],
+        policy=["httpd:stop_timeout="],
         resource_check=[("httpd", "http=http://a/")],
         check=[("uplink", "")],
     )
@@ -153,7 +158,7 @@ def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
     assert draft.build_request() == EditGroup(
         group="web",
         settings=GroupSettings(
-            policy=["nginx:stop=99"], resource_check=[("nginx", "tcp=127.0.0.1:80"), ("nginx", "fall=3")]
+            policy=["nginx:stop_timeout=99"], resource_check=[("nginx", "tcp=127.0.0.1:80"), ("nginx", "fall=3")]
         ),
         drop=["10.0.0.5"],
         add=[ResourceAddition(resource="10.0.0.6", after="")],
@@ -165,7 +170,7 @@ def test_resources_are_added_moved_and_replaced_with_their_settings() -> None:
 def test_rebased_draft_keeps_the_edits_of_both_sides() -> None:
     draft = GroupDraft.from_config("10.0.0.5", CONFIG)
     draft.resources[1].values["arg.fstype"] = "xfs"
-    draft.resources[2].values["policy.stop"] = "5"
+    draft.resources[2].values["policy.stop_timeout"] = "5"
     draft.resources.insert(2, parse_spec("named"))
     draft.options |= {"note": "mine", "check0.link": "eth2"}
     newer = replace(
@@ -177,7 +182,7 @@ def test_rebased_draft_keeps_the_edits_of_both_sides() -> None:
     )
     assert draft.rebase(newer).build_request() == EditGroup(
         group="web",
-        settings=GroupSettings(note="mine", policy=["httpd:stop=5"], check=[("uplink", "link=eth2")]),
+        settings=GroupSettings(note="mine", policy=["httpd:stop_timeout=5"], check=[("uplink", "link=eth2")]),
         add=[ResourceAddition(resource="named", after="Filesystem")],
         set=[("Filesystem", "Filesystem::/dev/sdb1::/data::xfs")],
     )

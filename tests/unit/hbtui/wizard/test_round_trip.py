@@ -47,9 +47,9 @@ groups:
     failback: after 5m
     checks: [shared]
     all_fail: keep
-    after: 10.0.0.6
+    starts_after: 10.0.0.6
     resources:
-      "Filesystem::/dev/b": {stop: 99}
+      "Filesystem::/dev/b": {stop_timeout: 99}
       mysql: {params: {test_passwd: hunter2, socket: "/a b"}, check: shared, on_fail: restart}
       httpd: {disabled: true, restarts: 2, check: {run: "/bin/true", user: nobody, fall: 3}}
 """,
@@ -93,9 +93,9 @@ def assert_only_edits_change(config: GroupConfigInfo, edit: Edit, *, has_checks:
     assert request == EditGroup(group=config.title or "10.0.0.6")
     for index, member in enumerate(config.members):
         draft = GroupDraft.from_config("", config, has_checks=has_checks)
-        draft.resources[index].values["policy.start"] = "77s"
+        draft.resources[index].values["policy.start_timeout"] = "77s"
         members = list(config.members)
-        members[index] = replace(member, policy=member.policy | {"start": "77" if has_checks else "77s"})
+        members[index] = replace(member, policy=member.policy | {"start_timeout": "77" if has_checks else "77s"})
         assert submit(draft, edit) == replace(config, members=members)
 
 
