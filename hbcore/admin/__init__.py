@@ -9,7 +9,6 @@ prints. The other subpackages do the work:
 - `groups` edits groups and their resources.
 - `install` installs the systemd units and other files on a host.
 - `provision` turns hosts into the nodes of a new or a running cluster.
-- `install` installs the units and the other system files.
 - `doctor` diagnoses a node, or a pair of nodes.
 - `drill` adapts a configuration to the simulator.
 - `keepalived` translates keepalived.conf into a configuration.

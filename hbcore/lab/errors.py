@@ -12,4 +12,3 @@ class LabError(Exception):
         self.coded = coded(code, **args)
         super().__init__(str(self.coded))
         self.code = code
-        self.args_ = args

@@ -25,7 +25,8 @@ MAX_OUTPUT_BYTES = 64 << 20
 EXIT_NOT_FOUND = 127  # the shell's exit code for "command not found"
 
 # Exit codes of Pacemaker's tools (crm_error, include/crm/common/results.h).
-EXIT_NOT_PERMITTED, EXIT_NO_CLUSTER, EXIT_CIB_CHANGED = 4, 102, 103
+EXIT_NOT_PERMITTED = 4
+EXIT_CIB_CHANGED = 103
 
 
 class ToolResult(Struct, frozen=True):

@@ -5,9 +5,7 @@ randomness comes from `rng`, so a seed reproduces a run exactly.
 
 For two nodes, `scenario` draws a `RunPlan` from a seed, and `run` executes it: it injects the plan's faults
 (`fault_spec`, `faults`, `network_faults`), repairs everything and waits for the cluster to recover. `shrink` minimizes
-a failing plan, and `scenario_file` parses and runs a handwritten one.
+a failing plan. `majority_scenario` drives the runs of three or more nodes.
 
-Five other kinds of random runs have their own drivers: `majority_scenario` for three or more nodes,
-`membership_scenario` for changes of the node list, `lifecycle_scenario` for edits and moves of an exclusive group,
-`edit_scenario` for the ways to change the configuration, and `replication_scenario` for DRBD.
+This package holds what `hbctl simulate drill` needs. The tests add other kinds of runs in tests/sim/scenarios.
 """

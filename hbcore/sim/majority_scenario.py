@@ -2,35 +2,20 @@
 
 A run injects faults, repairs everything, and then requires one owner for each group. A seed reproduces it to the
 nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
-
-`python -m hbcore.sim.majority_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
 
-import itertools
-import sys
 from collections import Counter
 from collections.abc import Callable, Container
 from functools import partial
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hbcore.model.config import (
-    MANUAL_TAKEOVER,
     MS,
-    RELATIONS,
     SECOND,
-    Address,
     ClusterConfig,
-    FenceDevice,
-    GroupDef,
-    Hook,
-    HookEvent,
-    LinkConfig,
-    Media,
-    Resource,
     Timing,
 )
 from hbcore.sim.cluster.daemon import GATEWAY_MAC, AgentBehavior
@@ -41,11 +26,9 @@ from hbcore.sim.invariants.checker import OwnerOverlap, Violation
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.invariants.outages import SimOutage
 from hbcore.sim.rng import RandomStream
-from hbcore.sim.scenario import PING_NODE_IP
 
 FAULT_PHASE_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
 MEASURE_INTERVAL_S = 0.01
-DEVICE = "eth0"
 
 
 class MajorityRunResult(Struct):
@@ -68,81 +51,6 @@ class MajorityRunResult(Struct):
     repair_ns: int
     settle_ns: int = SETTLE_NS
     overlaps: tuple[OwnerOverlap, ...] = ()
-
-
-def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, exclusive_groups: int = 0) -> ClusterConfig:
-    """Build a cluster with one link and no ping node, in which each group has an address and a service.
-
-    Args:
-        nodes: The number of nodes, including witnesses.
-        groups: The number of groups.
-        witnesses: How many of the last nodes only vote.
-        exclusive_groups: How many of the last groups are exclusive.
-    """
-    names = tuple(f"node{number}" for number in range(1, nodes + 1))
-    servers, witness_names = names[: nodes - witnesses], names[nodes - witnesses :]
-    definitions = []
-    for number in range(groups):
-        ip = f"192.168.100.{100 + number}"
-        vip = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
-        prefer = servers[number % len(servers) :] + servers[: number % len(servers)]
-        exclusive = number >= groups - exclusive_groups
-        script = "mysqld" if exclusive else "httpd"
-        definitions.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), exclusive))
-    link = LinkConfig(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
-    return ClusterConfig("sim", names, (link,), (), tuple(definitions), Timing(), True, witnesses=witness_names)
-
-
-def with_ping_node(config: ClusterConfig) -> ClusterConfig:
-    """Return the configuration with a ping node."""
-    return replace(config, pings=(PING_NODE_IP,))
-
-
-def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
-    """Return the configuration with a takeover delay for every group. The default disables automatic takeover."""
-    return replace(config, groups=tuple(replace(group, takeover_delay_ns=delay_ns) for group in config.groups))
-
-
-def with_watchdog(config: ClusterConfig) -> ClusterConfig:
-    """Return the configuration with a watchdog on every node."""
-    return replace(config, watchdog="/dev/watchdog")
-
-
-def with_hooks(config: ClusterConfig) -> ClusterConfig:
-    """Give every group a hook for each event, whose command is the name of the event."""
-    hooks = tuple(Hook(event, event.value) for event in HookEvent)
-    return replace(config, groups=tuple(replace(group, hooks=hooks) for group in config.groups))
-
-
-def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
-    """Return the configuration with a fence device for every node."""
-    return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
-
-
-def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
-    """Return the configuration with a constraint from each group to the previous one. `kind` is one of `RELATIONS`."""
-    groups = [replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)]
-    return replace(config, groups=(config.groups[0], *groups))
-
-
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
-    """Draw a cluster from the seed and run it with `run_cluster`. `size` overrides the number of nodes."""
-    rng = RandomStream(seed, "many")
-    nodes = size or int(rng.uniform(3, 8))
-    groups = int(rng.uniform(1, 4))
-    config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
-    if RandomStream(seed, "takeover").chance(0.1):
-        config = with_takeover_delay(config)
-    fencing_rng = RandomStream(seed, "proof")  # what proves that a silent node has stopped its exclusive groups
-    if fencing_rng.chance(0.7):
-        config = fencing_rng.choice([with_fence_devices, with_watchdog])(config)
-    if RandomStream(seed, "ping").chance(0.6):
-        config = with_ping_node(config)
-    constraint_rng = RandomStream(seed, "relations")
-    if constraint_rng.chance(0.3):
-        config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
-    config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
-    return run_cluster(config, seed, on_start)
 
 
 def run_cluster(
@@ -407,21 +315,3 @@ def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:
             machine.boot()
         elif machine.pulse is None and not machine.restart_pending:
             machine.start_hbcored()
-
-
-def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], MajorityRunResult]) -> None:
-    """Run the seed given on the command line, and print its log and violations."""
-    worlds: list[SimWorld] = []
-    result = run_scenario(int(sys.argv[1]), worlds.append)
-    for entry in worlds[0].log:
-        print(f"{(entry.at_ns - worlds[0].started_ns) / SECOND:8.4f} {entry.node:6} {entry.code} {dict(entry.args)}")
-    violations = [
-        f"{(violation.at_ns - worlds[0].started_ns) / SECOND:.4f} "
-        f"{violation.invariant} {violation.group}: {violation.text}"
-        for violation in result.violations
-    ]
-    print(result.nodes, "nodes:", *(violations or ["no violations"]), sep="\n")
-
-
-if __name__ == "__main__":
-    print_run(run_seed)

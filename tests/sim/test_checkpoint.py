@@ -16,9 +16,10 @@ from hbcore.history.recorder import split_by_file
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.model.effects import Effect
 from hbcore.model.events import Event
-from hbcore.sim.majority_scenario import build_cluster, run_cluster, with_fence_devices
+from hbcore.sim.majority_scenario import run_cluster
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import draw_plan
+from tests.support.sim.configs import build_cluster, with_fence_devices
 
 pytestmark = pytest.mark.system
 

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.timing import PROFILES
-from hbcore.sim import scenario_file
+from tests.sim.scenarios import scenario_file
 
 pytestmark = pytest.mark.system
 

@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from hbcore.config.members import MAX_SUPPORTED_NODES
-from hbcore.sim import edit_scenario, majority_scenario
 from hbcore.sim.majority_scenario import MajorityRunResult
+from tests.sim.scenarios import edit_scenario, random_cluster
 
 RUNS = 2
 
@@ -16,7 +16,7 @@ RUNS = 2
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("size", range(4, MAX_SUPPORTED_NODES + 1))
-@pytest.mark.parametrize("play", [majority_scenario.run_seed, edit_scenario.run_seed], ids=["faults", "edits"])
+@pytest.mark.parametrize("play", [random_cluster.run_seed, edit_scenario.run_seed], ids=["faults", "edits"])
 def test_cluster_is_safe_and_recovers(play: Callable[..., MajorityRunResult], size: int) -> None:
     for seed in range(size * RUNS, (size + 1) * RUNS):
         result = play(seed, size=size)

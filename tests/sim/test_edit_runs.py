@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from hbcore.engine import reconcile
 from hbcore.model import config_sync
-from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles
-from hbcore.sim.edit_scenario import EditScenario, run_seed
-from hbcore.sim.edits import ADDRESSES, SERVICES, build_group
+from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles
+from tests.sim.scenarios.edit_scenario import EditScenario, run_seed
+from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 
 
 @pytest.mark.timeout(1800)

@@ -10,13 +10,14 @@ from hbcore.alerts.notifications import Notification
 from hbcore.api.analysis.alarms import GROUP_DOWN
 from hbcore.api.analysis.health import ClusterHealth, evaluate_health
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim import lifecycle_scenario, majority_scenario, scenario
+from hbcore.sim import scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
 from hbcore.sim.run import run_plan
+from tests.sim.scenarios import lifecycle_scenario, random_cluster
 from tests.support.daemon.incidents import IncidentCollector, list_codes
+from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import HealthObserver, status_of
 
 
@@ -102,7 +103,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
 
 @pytest.mark.system
 def test_slow_start_and_planned_move_send_no_alert() -> None:
-    world = boot_cluster(majority_scenario.with_constraint(build_cluster(3, groups=2, exclusive_groups=2), "after"))
+    world = boot_cluster(with_constraint(build_cluster(3, groups=2, exclusive_groups=2), "after"))
     for machine in world.machines:
         machine.agents["mysqld0", "mysqld"] = AgentBehavior(start_ns=25 * SECOND)
     assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld1")
@@ -121,7 +122,7 @@ def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs:
 
     for seed in range(runs):
         if mode == "majority":
-            majority_scenario.run_seed(seed, attach_observer)
+            random_cluster.run_seed(seed, attach_observer)
         elif mode == "lifecycle":
             lifecycle_scenario.run_seed(seed, attach_observer)
         else:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.sim import lifecycle_scenario
+from tests.sim.scenarios import lifecycle_scenario
 
 
 @pytest.mark.timeout(1800)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.sim.lifecycle_scenario import LifecycleScenario
 from tests.sim.model.versions import VersionModel
+from tests.sim.scenarios.lifecycle_scenario import LifecycleScenario
 
 
 @pytest.mark.parametrize(

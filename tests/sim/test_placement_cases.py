@@ -12,7 +12,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import FenceDevice
 from hbcore.model.events import Actor, CommandReceived
-from hbcore.sim.majority_scenario import build_cluster
+from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
 
 FENCED_SUBSETS = [

@@ -12,10 +12,10 @@ import pytest
 from _pytest.mark import ParameterSet
 
 from hbcore.sim.run import run_plan
-from hbcore.sim.scenario_file import ScenarioSyntaxError, parse_scenario
+from tests.sim.scenarios.scenario_file import ScenarioSyntaxError, parse_scenario
 from tests.support.safety_rules import GUARDS_LINE, scenario_param
 
-# A name in brackets, followed by a scenario in the format of hbcore.sim.scenario_file.
+# A name in brackets, followed by a scenario in the format of tests.sim.scenarios.scenario_file.
 SCENE_PATTERN = re.compile(r"^\[([\w-]+)\]\n((?:.+\n)+)", re.MULTILINE)
 SCENES = SCENE_PATTERN.findall(Path(__file__).with_name("scenes.txt").read_text())
 

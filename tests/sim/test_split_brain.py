@@ -16,14 +16,15 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.split_brain_advice import list_recovery_options
 from hbcore.model.config import SECOND
-from hbcore.sim import majority_scenario, scenario_file
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine, build_world
+from tests.sim.scenarios import random_cluster, scenario_file
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import DEVICE, build_cluster
 from tests.support.sim.status_observer import MAX_DELAY_NS, StatusObserver
 
 pytestmark = pytest.mark.system
@@ -142,7 +143,7 @@ def test_partition_and_second_owner_are_reported_in_time(seed: int) -> None:
 
 
 def test_five_node_partition_reports_exactly_the_separated_pairs() -> None:
-    config = majority_scenario.build_cluster(5)
+    config = build_cluster(5)
     world = SimWorld(config, MajorityChecker(), seed=1)
     observer = StatusObserver(world, 1)
     for machine in world.machines:
@@ -174,7 +175,7 @@ def test_advice_after_a_partial_network_failure_stops_the_right_node(
     node_count: int, owners: list[int], blocked: list[tuple[int, int]], unseen: str, victim: int, survivors: set[int]
 ) -> None:
     """Each of `owners` runs a database. `blocked` has the sender and receiver of the heartbeats that are dropped."""
-    config = majority_scenario.build_cluster(node_count, len(owners), exclusive_groups=len(owners))
+    config = build_cluster(node_count, len(owners), exclusive_groups=len(owners))
     groups = tuple(
         replace(group, prefer=tuple(sorted(group.prefer, key=f"node{owner}".__ne__)))
         for group, owner in zip(config.groups, owners, strict=True)
@@ -182,7 +183,7 @@ def test_advice_after_a_partial_network_failure_stops_the_right_node(
     sim = MajoritySim(replace(config, groups=groups))
     observer = StatusObserver(sim.world)
     sim.world.run(2)
-    sim.world.network.heartbeats_cut |= {(majority_scenario.DEVICE, a - 1, b - 1) for a, b in blocked}
+    sim.world.network.heartbeats_cut |= {(DEVICE, a - 1, b - 1) for a, b in blocked}
     sim.world.run(4)
     views = [view for view in observer.views.values() if view.node != unseen]
     options = list_recovery_options(views, observer.contradictions)
@@ -192,12 +193,12 @@ def test_advice_after_a_partial_network_failure_stops_the_right_node(
 
 
 def test_last_status_of_a_lost_node_does_not_make_it_the_survivor() -> None:
-    sim = MajoritySim(majority_scenario.build_cluster(3))
+    sim = MajoritySim(build_cluster(3))
     observer = StatusObserver(sim.world)
     sim.world.run(2)
     sim.node(1).power_off()
     sim.world.run(3)
-    sim.world.network.heartbeats_cut |= {(majority_scenario.DEVICE, 1, 2), (majority_scenario.DEVICE, 2, 1)}
+    sim.world.network.heartbeats_cut |= {(DEVICE, 1, 2), (DEVICE, 2, 1)}
     sim.world.run(3)
     options = list_recovery_options(list(observer.views.values()), observer.contradictions)
     assert options and {option.via_node for option in options} <= {"node2", "node3"}
@@ -207,7 +208,7 @@ def test_last_status_of_a_lost_node_does_not_make_it_the_survivor() -> None:
 def test_no_confirmed_contradiction_remains_after_faults_are_repaired(seed: int) -> None:
     """Random runs of three or more nodes, with all kinds of faults."""
     observers: list[StatusObserver] = []
-    majority_scenario.run_seed(seed, lambda world: observers.append(StatusObserver(world, seed)))
+    random_cluster.run_seed(seed, lambda world: observers.append(StatusObserver(world, seed)))
     assert (
         observers[0].views
         and [contradiction for contradiction in observers[0].contradictions if contradiction.confirmed] == []

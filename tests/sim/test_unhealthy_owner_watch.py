@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.engine.policy import health
-from hbcore.sim.lifecycle_scenario import run_seed
+from tests.sim.scenarios.lifecycle_scenario import run_seed
 
 RELOAD_SEED = 1152  # all nodes reload while the owner of an exclusive group waits to rule out a shared fault
 

@@ -67,10 +67,6 @@ class Transition(Struct, frozen=True):
         """The nodes that do not use the new configuration yet."""
         return [name for name, node in self.nodes.items() if node.needs_reload]
 
-    @property
-    def changes_pings(self) -> bool:
-        return any(node.old.pings != node.new.pings for node in self.nodes.values())
-
     def find_intermediate_timing(self) -> Timing | None:
         """Return the timing that all nodes must load first, or None if they can load the new one directly.
 

@@ -369,21 +369,6 @@ def _consume_exception(future: asyncio.Future[InterfaceTable]) -> None:
         future.exception()
 
 
-def to_host_address(placement: VipPlacement, *, expires: bool) -> HostAddress:
-    """Return the entry that the kernel would list after adding an address with this placement.
-
-    `expires` is True if the address has a finite lifetime.
-    """
-    return HostAddress(
-        placement.ifindex,
-        placement.ip,
-        placement.prefix,
-        placement.label or placement.device,
-        bool(placement.base_ip),
-        expires=expires,
-    )
-
-
 def _build_add_result(vip: PendingVip, code: int) -> VipResult:
     placement = vip.placement
     if not code:

@@ -80,10 +80,6 @@ class NetlinkRequestError(OSError):
     def __init__(self, code: int) -> None:
         super().__init__(code, os.strerror(code))
 
-    @property
-    def errno_name(self) -> str:
-        return errno.errorcode.get(self.errno or 0, str(self.errno))
-
 
 class AddAddressRequest(Struct, frozen=True):
     """A request to add an address to an interface.

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from hbcore.admin.drill import transcript
 from hbcore.model.config import MS
-from hbcore.sim import scenario_file
+from tests.sim.scenarios import scenario_file
 
 STORIES_DIR = Path(__file__).parent
 SEPARATOR = "---\n"

@@ -12,7 +12,7 @@ from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import DEVICE, build_cluster
+from tests.support.sim.configs import DEVICE, build_cluster
 
 DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 

@@ -15,8 +15,8 @@ from hbcore.sim.cluster.drbd import SimReplica
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices
 from hbcore.sim.scenario import with_drbd
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices
 
 GROUP, VOLUME = "mysqld0", "r0"
 TIMING = Timing(500 * MS, SECOND, 2 * SECOND, 4 * SECOND, 2 * SECOND)  # few heartbeats keep the tests cheap

@@ -14,7 +14,7 @@ from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.health_checks import passes_checks
+from tests.sim.scenarios.health_invariants import passes_checks
 from tests.support.daemon.incidents import check_incidents
 
 INTERVAL_NS = 500 * MS

@@ -24,8 +24,8 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import build_cluster, with_watchdog
 from hbcore.sim.rng import RandomStream
+from tests.support.sim.configs import build_cluster, with_watchdog
 
 COMMANDS_PER_CASE = 4
 UNDO_CHANCE = 0.4  # after each command, and again for the one before it

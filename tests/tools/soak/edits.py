@@ -1,4 +1,4 @@
-"""Run a range of seeds of `hbcore.sim.edit_scenario` in one process, and print the violations and the coverage.
+"""Run a range of seeds of `edit_scenario` in one process, and print the violations and the coverage.
 
 python -m tests.tools.soak.edits [--runs N] [--first SEED]
 """
@@ -10,7 +10,7 @@ import gc
 import time
 from collections import Counter
 
-from hbcore.sim import edit_scenario
+from tests.sim.scenarios import edit_scenario
 from tests.tools.soak.simulator import GC_THRESHOLD
 
 

@@ -85,9 +85,9 @@ TITLES = {
 @cache
 def source_digest(kind: str) -> str:
     """Return a digest of the source that this kind of run depends on. Results for another digest are ignored."""
-    return digest_sources(
-        f"hbcore/{package}/**/*.py" for package in (SIM_PACKAGES if kind == "sim" else DAEMON_PACKAGES)
-    )
+    if kind == "sim":
+        return digest_sources([*(f"hbcore/{package}/**/*.py" for package in SIM_PACKAGES), "tests/sim/scenarios/*.py"])
+    return digest_sources(f"hbcore/{package}/**/*.py" for package in DAEMON_PACKAGES)
 
 
 def load_records(kind: str) -> list[Record]:

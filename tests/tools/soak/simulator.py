@@ -18,16 +18,15 @@ from concurrent.futures import ProcessPoolExecutor
 from msgspec import Struct, field, json
 
 from hbcore.model.config import SECOND
-from hbcore.sim import (
+from hbcore.sim import majority_scenario, run, scenario
+from hbcore.sim.cluster.world import SimWorld
+from tests.sim.scenarios import (
     edit_scenario,
     lifecycle_scenario,
-    majority_scenario,
     membership_scenario,
+    random_cluster,
     replication_scenario,
-    run,
-    scenario,
 )
-from hbcore.sim.cluster.world import SimWorld
 from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
 from tests.tools.digest import current_commit
@@ -42,7 +41,7 @@ SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the 
     "edits": (20, edit_scenario.run_seed),
     "replication": (10, replication_scenario.run_seed),
     "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
-    "majority": (5, majority_scenario.run_seed),
+    "majority": (5, random_cluster.run_seed),
     "membership": (5, membership_scenario.run_seed),
 }
 EVENTS = ("powered off by fencing", "quorum forced", "restored with memory", "restarted by the watchdog")

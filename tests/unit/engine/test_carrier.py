@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import Address, Resource
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_ping_node
 from hbcore.sim.network_faults import report_carrier, restore_interface
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
 
 pytestmark = pytest.mark.parametrize(
     ("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"]

@@ -14,7 +14,6 @@ from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
 from tests.support.engine.majority import (
     DB,
     PROXY,
@@ -25,6 +24,7 @@ from tests.support.engine.majority import (
     nodes_running,
     run_exclusively,
 )
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 PAIR = pytest.param(2, 0, id="two nodes")
 WITNESS = pytest.param(3, 1, id="two and a witness")

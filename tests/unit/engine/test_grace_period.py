@@ -18,9 +18,9 @@ from hbcore.model.events import Actor, CommandReceived
 from hbcore.sim.cluster import daemon
 from hbcore.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
 from hbcore.sim.cluster.world import NetworkNoise
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from hbcore.sim.network_faults import report_carrier
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from tests.support.sim.health_observer import status_of
 
 GROUP = "mysqld0"

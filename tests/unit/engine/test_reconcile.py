@@ -26,7 +26,7 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 IPS = {"ip": "192.168.100.100", "alias": "192.168.100.101", "ip2": "192.168.100.102"}
 SERVICES = ("fs", "db", "web", "MailTo")

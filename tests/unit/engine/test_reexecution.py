@@ -11,8 +11,8 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ResourcePolicy
 from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.majority_scenario import DEVICE, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running
+from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node
 
 GROUP = "mysqld0"
 PAIR = with_ping_node(database_config(2))

@@ -7,8 +7,8 @@ import pytest
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.sim.cluster.machine import MachineSnapshot
-from hbcore.sim.majority_scenario import with_fence_devices, with_ping_node
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.configs import with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import status_of
 
 PAST_ALL_DELAYS_S = 17  # the grace period, the fence delay and the fence device

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_ping_node
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running
+from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
 
 SHORT, PAIR = build_cluster(3), with_ping_node(database_config(2))
 

@@ -32,8 +32,8 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
 from tests.support.daemon.incidents import check_incidents
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import status_of
 from tests.support.tui.memory_cluster import healthy_status
 

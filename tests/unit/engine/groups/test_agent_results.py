@@ -21,8 +21,8 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import DEVICE, with_fence_devices, with_ping_node
 from tests.support.engine.majority import database_config
+from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node
 
 GROUP = "mysqld0"
 DISK, DB = (GROUP, "disk"), (GROUP, "db")

@@ -9,8 +9,8 @@ from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS
 from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
 from hbcore.model.events import CheckChanged
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import with_hooks
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+from tests.support.sim.configs import with_hooks
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
 GROUP = "mysqld0"

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from hbcore.engine import checkpoint
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
-from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.replicated import replicated_config
+from tests.support.sim.configs import build_cluster
 
 Groups = tuple[GroupDef, ...]
 Step = tuple[str, str, str, str]

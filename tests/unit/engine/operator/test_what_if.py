@@ -6,8 +6,8 @@ import pytest
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_takeover_delay, with_watchdog
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_takeover_delay, with_watchdog
 
 
 def forecast(sim: MajoritySim, *lost: str, asked: int = 3) -> CommandPlan:

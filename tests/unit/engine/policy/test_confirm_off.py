@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from hbcore.model.events import NodeListMismatch
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.engine.plan_states import A, sim_in_state
 from tests.support.engine.two_nodes import TwoNodeSim
+from tests.support.sim.configs import build_cluster, with_fence_devices
 
 
 def confirmed_off() -> TwoNodeSim:

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from hbcore.engine.policy.constraints import NodeOptions, assign_nodes
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig, GroupDef
-from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import build_cluster
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])
 WEB, DB = "httpd1", "httpd0"  # they prefer node2 and node1, respectively

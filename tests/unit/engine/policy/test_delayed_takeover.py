@@ -10,9 +10,9 @@ import pytest
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from hbcore.sim.majority_scenario import build_cluster, with_takeover_delay
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.two_nodes import TwoNodeSim, two_node_config
+from tests.support.sim.configs import build_cluster, with_takeover_delay
 
 
 def boot_pair(takeover_ns: int = MANUAL_TAKEOVER) -> TwoNodeSim:

@@ -13,8 +13,8 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, OnFail, ResourcePolicy
 from hbcore.model.events import CheckChanged
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster, with_constraint
 from tests.support.engine.majority import MajoritySim, boot, cold_start
+from tests.support.sim.configs import build_cluster, with_constraint
 from tests.support.sim.health_observer import status_of
 
 WITNESS, THREE = pytest.param((3, 1), id="two and a witness"), pytest.param((3, 0), id="three nodes")

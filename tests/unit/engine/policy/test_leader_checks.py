@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind
-from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import build_cluster
 from tests.support.sim.health_observer import status_of
 
 GROUP = "httpd0"

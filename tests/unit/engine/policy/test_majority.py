@@ -20,14 +20,6 @@ from hbcore.model.effects import PublishReport, StoredState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeReport, OwnershipState
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.majority_scenario import (
-    build_cluster,
-    with_constraint,
-    with_fence_devices,
-    with_ping_node,
-    with_takeover_delay,
-    with_watchdog,
-)
 from tests.support.engine.majority import (
     DB,
     PROXY,
@@ -38,6 +30,14 @@ from tests.support.engine.majority import (
     database_state,
     nodes_running,
     run_exclusively,
+)
+from tests.support.sim.configs import (
+    build_cluster,
+    with_constraint,
+    with_fence_devices,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
 )
 
 

@@ -14,9 +14,9 @@ from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.leases import Lease
 from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
-from hbcore.sim.majority_scenario import build_cluster
-from hbcore.sim.membership_scenario import with_nodes
+from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.configs import build_cluster
 
 FULL_CLUSTER = build_cluster(5, 2, witnesses=1)
 ALL_NODES = FULL_CLUSTER.nodes

@@ -23,7 +23,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.rng import RandomStream
 
 if TYPE_CHECKING:
-    from hbcore.sim.invariants.edits import EditChecker
+    from tests.sim.scenarios.edit_invariants import EditChecker
 
 
 class SimFiles(Struct, frozen=True):

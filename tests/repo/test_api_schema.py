@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.json_schema import export_schema, find_breaking_changes, main
 from tests.support.paths import ROOT
+from tests.tools.api_schema import export_schema, find_breaking_changes, main
 
 API = ROOT / "docs/reference/api.json"
 Schema = dict[str, Any]
@@ -23,7 +23,7 @@ def test_schema_is_compatible_with_the_published_file() -> None:
 
 def test_published_file_is_up_to_date() -> None:
     assert find_breaking_changes(export_schema(), json.loads(API.read_text())) == [], (
-        "run: python -m hbcore.api.json_schema docs/reference/api.json"
+        "run: python -m tests.tools.api_schema docs/reference/api.json"
     )
 
 

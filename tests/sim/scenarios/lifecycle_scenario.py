@@ -10,7 +10,7 @@ In half of the runs, an administrator also uses maintenance mode, and stops, sta
 In half of the runs, the database's agent misbehaves, services crash, and the proxy is started by hand on a standby.
 In a quarter of the runs, edited files are also copied to the nodes, which commit them if they need no operator.
 
-`python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
+`python -m tests.sim.scenarios.lifecycle_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -46,20 +46,13 @@ from hbcore.sim import majority_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.health_checks import UnhealthyOwnerWatch, passes_checks
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import (
-    DEVICE,
-    MajorityRunResult,
-    build_cluster,
-    print_run,
-    repair_all,
-    with_fence_devices,
-    with_hooks,
-    with_ping_node,
-)
+from hbcore.sim.majority_scenario import MajorityRunResult, repair_all
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine
+from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_hooks, with_ping_node
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
 DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `SimKernel.services`

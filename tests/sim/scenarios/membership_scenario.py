@@ -3,7 +3,7 @@
 Each node switches to the next list at its own pace; `SimMachine.hot_restart` lets the engine decide when it may. A seed
 reproduces a run to the nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
 
-`python -m hbcore.sim.membership_scenario SEED` prints one run.
+`python -m tests.sim.scenarios.membership_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.majority_scenario import (
     MajorityRunResult,
-    build_cluster,
     inject_random_fault,
-    print_run,
     repair_all,
     repair_and_verify,
     run_measured,
 )
 from hbcore.sim.rng import RandomStream
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.configs import build_cluster
 
 NODE_CHANGES = 3
 STEP_NS, SETTLE_NS = 6 * SECOND, 10 * SECOND

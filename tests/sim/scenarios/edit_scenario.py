@@ -2,9 +2,9 @@
 
 The clusters have two nodes, two and a witness, or three, and most have fence devices. After the repair, the nodes
 must agree on a version or report a divergence, which the operator ends with `config apply --force`. Exactly the
-configured resources must then run (L1). The other invariants are in `hbcore.sim.invariants.edits`.
+configured resources must then run (L1). The other invariants are in `tests.sim.scenarios.edit_invariants`.
 
-`python -m hbcore.sim.edit_scenario SEED` prints one run.
+`python -m tests.sim.scenarios.edit_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -24,22 +24,16 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MS, SECOND
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles, SimVersion
 from hbcore.sim.cluster.daemon import AgentBehavior, CrashPoint
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.edits import ADDRESSES, SERVICES, build_group, draw_edit
-from hbcore.sim.invariants.edits import EditChecker
-from hbcore.sim.majority_scenario import (
-    DEVICE,
-    MajorityRunResult,
-    build_cluster,
-    print_run,
-    repair_all,
-    with_fence_devices,
-    with_ping_node,
-)
+from hbcore.sim.majority_scenario import MajorityRunResult, repair_all
 from hbcore.sim.rng import RandomStream
+from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
+from tests.sim.scenarios.edit_invariants import EditChecker
+from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
 TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most of a run's cost

@@ -14,7 +14,7 @@ The operator only ends standby and maintenance. Two more invariants apply to the
         that is known to be current.
     D6  The cluster comes to rest: starts, state writes, log events and fencing all end.
 
-`python -m hbcore.sim.replication_scenario SEED` prints one run.
+`python -m tests.sim.scenarios.replication_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -37,9 +37,11 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import DEVICE, MajorityRunResult, fault_kind, print_run
+from hbcore.sim.majority_scenario import MajorityRunResult, fault_kind
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.scenario import with_drbd
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 6 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
 PROTECTION = {(True, True): 6.0, (False, False): 2.0, (True, False): 1.0, (False, True): 1.0}  # by server: weight
@@ -78,17 +80,17 @@ class ActivityChecker(MajorityChecker):
 
 def _draw_config(rng: RandomStream) -> ClusterConfig:
     witnesses, groups = int(rng.chance(0.4)), 1 + rng.chance(0.3)
-    config = majority_scenario.build_cluster(2 + witnesses, groups, witnesses, groups)
+    config = build_cluster(2 + witnesses, groups, witnesses, groups)
     stale_data = StaleData.ALLOW if rng.chance(0.1) else StaleData.CONFIRM
     definitions = [replace(with_drbd(group, f"r{n}"), stale_data=stale_data) for n, group in enumerate(config.groups)]
     if rng.chance(0.3):
         definitions = list(map(_with_short_timeouts, definitions))
     config = replace(config, groups=tuple(definitions), timing=TIMING, auto_failback=rng.chance(0.3))
     if rng.chance(0.7):
-        config = majority_scenario.with_fence_devices(config)
+        config = with_fence_devices(config)
     elif witnesses and rng.chance(0.5):
-        config = majority_scenario.with_watchdog(config)
-    return majority_scenario.with_ping_node(config) if rng.chance(0.8) else config
+        config = with_watchdog(config)
+    return with_ping_node(config) if rng.chance(0.8) else config
 
 
 def _with_short_timeouts(group: GroupDef) -> GroupDef:

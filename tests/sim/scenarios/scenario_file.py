@@ -32,9 +32,9 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.majority_scenario import with_fence_devices
 from hbcore.sim.run import boot_machine, build_world
 from hbcore.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
+from tests.support.sim.configs import with_fence_devices
 
 
 class ScenarioSyntaxError(ValueError):

@@ -13,13 +13,13 @@ from collections import Counter
 from hbcore.engine.engine import Engine
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, RunOperation
-from hbcore.sim.cluster.config_follower import SimConfigFollower, SimFiles, SimVersion
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.invariants.majority import MajorityChecker
+from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 
 
 class EditChecker(MajorityChecker):
-    """The checks of `hbcore.sim.edit_scenario`, in which the keys of `SimKernel.services` are (service, instance)."""
+    """The checks of `edit_scenario`, in which the keys of `SimKernel.services` are (service, instance)."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,6 +1,6 @@
 """Export the control API as JSON Schema, and detect incompatible changes.
 
-`python -m hbcore.api.json_schema [FILE]` prints the schema or writes it to FILE, normally docs/reference/api.json. It
+`python -m tests.tools.api_schema [FILE]` prints the schema or writes it to FILE, normally docs/reference/api.json. It
 refuses to overwrite FILE with an incompatible schema unless the API's major version has changed.
 """
 

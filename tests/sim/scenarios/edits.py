@@ -1,4 +1,4 @@
-"""Random edits of a configuration, for `hbcore.sim.edit_scenario`.
+"""Random edits of a configuration, for `tests.sim.scenarios.edit_scenario`.
 
 A group is named after its first address, and the one that has the database is always exclusive. A service with other
 arguments is another instance, which only an operation with those arguments can see or stop.
@@ -22,8 +22,8 @@ from hbcore.model.config import (
     HookEvent,
     Resource,
 )
-from hbcore.sim.majority_scenario import DEVICE
 from hbcore.sim.rng import RandomStream
+from tests.support.sim.configs import DEVICE
 
 ADDRESSES = tuple(
     Resource(f"ip{index}", "address", "IPaddr", address=Address(f"192.168.100.{100 + index}", 24, DEVICE))

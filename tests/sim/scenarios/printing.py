@@ -1,0 +1,26 @@
+"""Print one run of a scenario, for the `__main__` block of its module."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+
+from hbcore.model.config import (
+    SECOND,
+)
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.majority_scenario import MajorityRunResult
+
+
+def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], MajorityRunResult]) -> None:
+    """Run the seed given on the command line, and print its log and violations."""
+    worlds: list[SimWorld] = []
+    result = run_scenario(int(sys.argv[1]), worlds.append)
+    for entry in worlds[0].log:
+        print(f"{(entry.at_ns - worlds[0].started_ns) / SECOND:8.4f} {entry.node:6} {entry.code} {dict(entry.args)}")
+    violations = [
+        f"{(violation.at_ns - worlds[0].started_ns) / SECOND:.4f} "
+        f"{violation.invariant} {violation.group}: {violation.text}"
+        for violation in result.violations
+    ]
+    print(result.nodes, "nodes:", *(violations or ["no violations"]), sep="\n")

@@ -1,0 +1,50 @@
+"""Random clusters of three to seven nodes, under the faults of `hbcore.sim.majority_scenario`.
+
+`python -m tests.sim.scenarios.random_cluster SEED` prints one run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from hbcore.model.config import (
+    RELATIONS,
+)
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.majority_scenario import MajorityRunResult, run_cluster
+from hbcore.sim.rng import RandomStream
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.configs import (
+    build_cluster,
+    with_constraint,
+    with_fence_devices,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
+)
+
+
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
+    """Draw a cluster from the seed and run it with `run_cluster`. `size` overrides the number of nodes."""
+    rng = RandomStream(seed, "many")
+    nodes = size or int(rng.uniform(3, 8))
+    groups = int(rng.uniform(1, 4))
+    config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
+    if RandomStream(seed, "takeover").chance(0.1):
+        config = with_takeover_delay(config)
+    fencing_rng = RandomStream(seed, "proof")  # what proves that a silent node has stopped its exclusive groups
+    if fencing_rng.chance(0.7):
+        config = fencing_rng.choice([with_fence_devices, with_watchdog])(config)
+    if RandomStream(seed, "ping").chance(0.6):
+        config = with_ping_node(config)
+    constraint_rng = RandomStream(seed, "relations")
+    if constraint_rng.chance(0.3):
+        config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
+    config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
+    return run_cluster(config, seed, on_start)
+
+
+if __name__ == "__main__":
+    print_run(run_seed)

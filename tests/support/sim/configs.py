@@ -1,0 +1,79 @@
+"""Build cluster configurations for the simulator."""
+
+from __future__ import annotations
+
+import itertools
+
+from msgspec.structs import replace
+
+from hbcore.model.config import (
+    MANUAL_TAKEOVER,
+    Address,
+    ClusterConfig,
+    FenceDevice,
+    GroupDef,
+    Hook,
+    HookEvent,
+    LinkConfig,
+    Media,
+    Resource,
+    Timing,
+)
+from hbcore.sim.scenario import PING_NODE_IP
+
+DEVICE = "eth0"
+
+
+def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, exclusive_groups: int = 0) -> ClusterConfig:
+    """Build a cluster with one link and no ping node, in which each group has an address and a service.
+
+    Args:
+        nodes: The number of nodes, including witnesses.
+        groups: The number of groups.
+        witnesses: How many of the last nodes only vote.
+        exclusive_groups: How many of the last groups are exclusive.
+    """
+    names = tuple(f"node{number}" for number in range(1, nodes + 1))
+    servers, witness_names = names[: nodes - witnesses], names[nodes - witnesses :]
+    definitions = []
+    for number in range(groups):
+        ip = f"192.168.100.{100 + number}"
+        vip = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
+        prefer = servers[number % len(servers) :] + servers[: number % len(servers)]
+        exclusive = number >= groups - exclusive_groups
+        script = "mysqld" if exclusive else "httpd"
+        definitions.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), exclusive))
+    link = LinkConfig(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
+    return ClusterConfig("sim", names, (link,), (), tuple(definitions), Timing(), True, witnesses=witness_names)
+
+
+def with_ping_node(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration with a ping node."""
+    return replace(config, pings=(PING_NODE_IP,))
+
+
+def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
+    """Return the configuration with a takeover delay for every group. The default disables automatic takeover."""
+    return replace(config, groups=tuple(replace(group, takeover_delay_ns=delay_ns) for group in config.groups))
+
+
+def with_watchdog(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration with a watchdog on every node."""
+    return replace(config, watchdog="/dev/watchdog")
+
+
+def with_hooks(config: ClusterConfig) -> ClusterConfig:
+    """Give every group a hook for each event, whose command is the name of the event."""
+    hooks = tuple(Hook(event, event.value) for event in HookEvent)
+    return replace(config, groups=tuple(replace(group, hooks=hooks) for group in config.groups))
+
+
+def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration with a fence device for every node."""
+    return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
+
+
+def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
+    """Return the configuration with a constraint from each group to the previous one. `kind` is one of `RELATIONS`."""
+    groups = [replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)]
+    return replace(config, groups=(config.groups[0], *groups))
