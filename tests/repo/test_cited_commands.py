@@ -18,7 +18,9 @@ from tests.support.paths import ROOT
 from tests.tools import translations
 
 QUOTED = re.compile(r"`hbctl ([^`]+)`")
-CODE = re.compile(r"^```.*?^```|^(?:    |Exec)[^\n]*", re.MULTILINE | re.DOTALL)  # code blocks, and lines of a unit file
+CODE = re.compile(
+    r"^```.*?^```|^(?:    |Exec)[^\n]*", re.MULTILINE | re.DOTALL
+)  # code blocks, and lines of a unit file
 COMMAND_IN_CODE = re.compile(r"(?:^ *(?:\$ |sudo )?hbctl|@HBCTL@) (.+)", re.MULTILINE)
 END_OF_COMMAND = re.compile(r"\s[#&>]|[|;\"']")
 PLACEHOLDER = re.compile(r"[A-Z{\[.…]")

@@ -13,8 +13,8 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, OnFail, ResourcePolicy
 from hbcore.model.events import CheckChanged
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster, with_constraint
 from tests.support.engine.majority import MajoritySim, boot, cold_start
+from tests.support.sim.configs import build_cluster, with_constraint
 from tests.support.sim.health_observer import status_of
 
 WITNESS, THREE = pytest.param((3, 1), id="two and a witness"), pytest.param((3, 0), id="three nodes")
@@ -265,13 +265,13 @@ def test_every_node_reports_failing_checks(topology: Topology) -> None:
 
 
 @every_topology
-@pytest.mark.parametrize("kind", ["apart", "together"])
+@pytest.mark.parametrize("kind", ["never_with", "runs_with"])
 @pytest.mark.system
 def test_constraints_neither_strand_nor_bounce_the_group(topology: Topology, kind: str) -> None:
-    """Health outranks `apart`, but not `together`."""
+    """Health outranks `never_with`, but not `runs_with`."""
     config = with_constraint(build_cluster(topology[0], groups=2, witnesses=topology[1]), kind)
     config = replace(config, groups=(config.groups[0], replace(config.groups[1], checks=(CHECK,))))
-    sim = MajoritySim(config, lambda sim: fail_only(sim, *((2, 3) if kind == "apart" else (1,))))
+    sim = MajoritySim(config, lambda sim: fail_only(sim, *((2, 3) if kind == "never_with" else (1,))))
     sim.run(2.5)
     assert (sim.owners("httpd1"), sim.checker.counts["group-started"]) == (["node1"], 2)
 

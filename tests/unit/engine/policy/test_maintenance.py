@@ -14,10 +14,10 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind
 from hbcore.model.effects import StoredState
 from hbcore.model.events import OperationOutcome
-from hbcore.sim import lifecycle_scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster, with_constraint, with_fence_devices, with_ping_node
+from tests.sim.scenarios import lifecycle_scenario
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 
 every_topology = pytest.mark.parametrize(
     ("nodes", "witnesses"),
@@ -412,7 +412,7 @@ def test_node_to_which_the_service_was_moved_cannot_become_a_witness() -> None:
 @every_topology
 def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: int) -> None:
     """The exit of the follower must not act on the recorded owner of a group whose own exit is still to come."""
-    sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "together"))
+    sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "runs_with"))
     complete(sim, "maintenance-on")
     first, second = sim.node(1).kernel, sim.node(2).kernel
     first.services, second.services, first.addresses, second.addresses = set(), first.services, set(), first.addresses
