@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 PROJECT = DOCS / "project"  # exists only on the site
 SECTION_PATTERNS = {  # relative to ROOT
-    "Guide": ["README.md", "docs/guide/**/*.md"],
+    "Guide": ["README.md", "docs/quick-start.md", "docs/guide/**/*.md"],
     "Reference": ["docs/reference/**/*.md", "docs/glossary.md", "SECURITY.md", "CHANGELOG.md"],
     "Internals": ["docs/internals/**/*.md", "CONTRIBUTING.md"],
     "Decisions": ["docs/decisions/*.md"],

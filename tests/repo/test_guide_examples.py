@@ -1,4 +1,4 @@
-"""The examples in docs/guide are valid: configurations pass `hbctl check`, and hbctl accepts the command lines.
+"""The examples in the guides are valid: configurations pass `hbctl check`, and hbctl accepts the command lines.
 
 A configuration example is a code block whose first line is a comment with the file's path, such as
 `# /etc/ha.d/haresources`. Examples under the same heading are checked together, and `BASE` supplies whatever they omit.
@@ -26,7 +26,8 @@ from tests.support.command_lines import iter_command_lines, parse_command_line
 from tests.support.config.invalid_configs import write_config
 from tests.support.paths import ROOT
 
-PAGES = sorted((ROOT / "docs/guide").glob("*.md"))
+QUICK_START = ROOT / "docs/quick-start.md"
+PAGES = [QUICK_START, *sorted((ROOT / "docs/guide").glob("*.md"))]
 MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
 FOREIGN_MARKER = re.compile(r"# /etc/(?!ha\.d/)")  # a file of another program
 PLAYBOOK_MARKER = "# deploy.yml"  # tests/cluster/config/test_ansible.py runs this block
@@ -153,6 +154,14 @@ def test_configuration_examples_are_marked(page: Path) -> None:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_hbctl_command_lines_are_accepted(page: Path) -> None:
     assert find_rejected_commands(page.read_text()) == []
+
+
+def test_chinese_quick_start_has_the_same_commands() -> None:
+    english, chinese = (
+        [snippet.text for snippet in iter_snippets(page.read_text()) if snippet.is_block]
+        for page in (QUICK_START, ROOT / "docs/zh/quick-start.md")
+    )
+    assert english and chinese == english
 
 
 # -- the checks themselves detect mistakes -----------------------------------------------------------------------------

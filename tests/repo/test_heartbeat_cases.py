@@ -1,14 +1,66 @@
-"""tests/data/heartbeat-cases.txt is complete, cites only existing tests, and matches the page generated from it."""
+"""tests/data/heartbeat-cases.txt, which compares hbcored with heartbeat, is complete and cites only existing tests.
+
+In that file, `== HEADING` starts a section. Section B follows heartbeat's BasicSanityCheck, E1 to E16 are derived from
+its source code, and R has problems that were reported with other software. A case consists of the lines `- TITLE`,
+`heartbeat: ...` and `hbcore: ...`, followed by lines of the form `DIRECTORY/FILE TEST ...` or `story NAME`.
+"""
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 
 import pytest
+from msgspec import Struct
 
 from tests.support.paths import ROOT
-from tests.tools.heartbeat_cases import CASES_FILE, PAGE, parse_cases, render_page
+
+CASES_FILE = ROOT / "tests/data/heartbeat-cases.txt"
+STORY_TEST_ID = "tests/sim/test_stories.py::test_story_matches_its_transcript[{}]"
+
+
+class Case(Struct, frozen=True):
+    """One case. `section` is a label such as "E5"; `tests` are pytest node IDs, with or without parameters."""
+
+    section: str
+    title: str
+    heartbeat_behavior: str
+    hbcore_behavior: str
+    tests: tuple[str, ...]
+
+
+def parse_cases(text: str) -> dict[str, list[Case]]:
+    """Return the cases under each heading, in file order.
+
+    Raises:
+        ValueError: A case or one of its lines is malformed.
+    """
+    sections: dict[str, list[Case]] = {}
+    for block in re.split(r"^== ", text, flags=re.MULTILINE)[1:]:
+        heading, _, body = block.partition("\n")
+        cases = re.split(r"^- ", body, flags=re.MULTILINE)[1:]
+        sections[heading] = [_parse_case(heading.split()[0], case.strip().splitlines()) for case in cases]
+    return sections
+
+
+def _parse_case(section: str, lines: list[str]) -> Case:
+    title, heartbeat_line, hbcore_line, *test_lines = lines
+    if not (heartbeat_line.startswith("heartbeat: ") and hbcore_line.startswith("hbcore: ")):
+        raise ValueError(title)
+    tests = tuple(test for line in test_lines for test in _parse_test_ids(line))
+    return Case(section, title, heartbeat_line.removeprefix("heartbeat: "), hbcore_line.removeprefix("hbcore: "), tests)
+
+
+def _parse_test_ids(line: str) -> list[str]:
+    location, _, names = line.partition(" ")
+    if location == "story":
+        return [STORY_TEST_ID.format(names)]
+    test_names = re.findall(r"test_\w+(?:\[[^\]]*\])?", names)
+    if " ".join(test_names) != names:
+        raise ValueError(line)
+    return [f"tests/{location}.py::{name}" for name in test_names]
+
 
 SECTIONS = parse_cases(CASES_FILE.read_text())
 CASES = [case for cases in SECTIONS.values() for case in cases]
@@ -33,10 +85,6 @@ def test_every_cited_test_is_collected_by_pytest() -> None:
     known = collected | {line.partition("[")[0] for line in collected}
     missing = sorted({test for case in CASES for test in case.tests} - known)
     assert collected and not missing, (missing, result.stdout[-500:], result.stderr[-500:])
-
-
-def test_generated_page_is_current() -> None:
-    assert PAGE.read_text() == render_page(SECTIONS), "python -m tests.tools.heartbeat_cases"
 
 
 def test_every_test_named_after_a_section_is_cited_in_it() -> None:

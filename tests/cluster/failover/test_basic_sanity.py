@@ -1,6 +1,6 @@
 """Heartbeat's BasicSanityCheck: one real node with a configured peer that never appears.
 
-docs/reference/heartbeat-cases.md lists the individual checks. The original configuration is used as far as it is
+tests/data/heartbeat-cases.txt lists the individual checks. The original configuration is used as far as it is
 supported. `hbctl check` must reject the rest line by line: ping nodes that are this host, the `stonith_host` line, and
 an address that is its subnet's broadcast address.
 """

@@ -1,7 +1,7 @@
 """Faults that keepalived and Pacemaker users have reported, reproduced on the tutorial cluster.
 
 After each one, the client must be served by the preferred node again, with an outage no longer than a takeover.
-docs/reference/heartbeat-cases.md cites the reports.
+tests/data/heartbeat-cases.txt cites the reports.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The false OKs and false successes of docs/reference/pacemaker-cases.md, with Pacemaker's tools on a CIB file."""
+"""False OKs and false successes that users of pcs, crmsh and Hawk have reported, with Pacemaker's tools on a CIB file.
+
+They come from trying these reports in the trackers at github.com/ClusterLabs: pcs 18, 46, 84, 107, 194, 215, 233, 572,
+697 and 853; crmsh 155, 462, 477, 859, 1043, 1425 and 2147; hawk 194.
+"""
 
 from __future__ import annotations
 

@@ -66,23 +66,19 @@ STALL_EFFECTS = (
 # For each README: the translated phrases for its cells, and the generated rows by label.
 README_TABLES = {
     ROOT / "README.md": (
-        {"absent": "not applicable", "unmeasured": "not measured", "tuned": "tuned: {}", "separator": "; "},
+        {"absent": "not applicable", "unmeasured": "not measured"},
         {
             "Virtual IP failover": ADDRESS_FAILOVER,
-            "Failover of 500 virtual IPs": MANY_ADDRESSES,
             "Database failover with fencing": DATABASE_FAILOVER,
-            "Outage in a planned switchover": SWITCHOVER,
             "Idle CPU, share of one core": CPU,
             "Idle memory": MEMORY,
         },
     ),
     ROOT / "README.zh.md": (
-        {"absent": "不适用", "unmeasured": "未测量", "tuned": "调优后 {}", "separator": "；"},
+        {"absent": "不适用", "unmeasured": "未测量"},
         {
             "虚拟 IP 故障切换": ADDRESS_FAILOVER,
-            "500 个虚拟 IP 的故障切换": MANY_ADDRESSES,
             "数据库故障切换（有隔离）": DATABASE_FAILOVER,
-            "计划内切换的中断时间": SWITCHOVER,
             "空闲时的 CPU 占用（单核）": CPU,
             "空闲时的内存占用": MEMORY,
         },
@@ -255,22 +251,17 @@ def render_page(results: BenchResults) -> str:
 
 
 def update_readme(text: str, results: BenchResults, words: dict[str, str], rows: dict[str, Metric]) -> str:
-    """Return a README with new figures in `rows`. The other arguments are an entry of `README_TABLES`.
+    """Return a README with the figures for the default settings. `words` and `rows` are an entry of `README_TABLES`.
 
     Raises:
         ValueError: The README lacks one of the rows.
     """
+    defaults = [setup for setup in SETUPS if not setup.tuning]
     for label, metric in rows.items():
         cells = [label]
-        for product in dict.fromkeys(setup.product for setup in SETUPS):
-            setups = [setup for setup in SETUPS if setup.product == product]
-            figures = [
-                words["tuned"].format(figure) if setup.tuning else figure
-                for setup in setups
-                if (figure := metric.format(results, setup))
-            ]
-            is_absent = metric is DATABASE_FAILOVER and not setups[0].has_database
-            cells.append(words["separator"].join(figures) or words["absent" if is_absent else "unmeasured"])
+        for setup in defaults:
+            is_absent = metric is DATABASE_FAILOVER and not setup.has_database
+            cells.append(metric.format(results, setup) or words["absent" if is_absent else "unmeasured"])
         text, count = re.subn(rf"^\| {re.escape(label)} \|.*$", f"| {' | '.join(cells)} |", text, flags=re.MULTILINE)
         if count != 1:
             raise ValueError(f"the comparison table needs exactly one row labeled {label!r}")

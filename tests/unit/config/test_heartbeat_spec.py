@@ -1,6 +1,6 @@
 """Test compatibility with heartbeat 3.0.6: every directive, and cases E1 to E3.
 
-docs/reference/heartbeat-cases.md defines the cases: E1 is the time syntax, E2 the order, fields and file mode of
+tests/data/heartbeat-cases.txt defines the cases: E1 is the time syntax, E2 the order, fields and file mode of
 authkeys, and E3 the haresources syntax. The configuration of heartbeat's BasicSanityCheck is tested too.
 """
 

@@ -1,8 +1,8 @@
-"""Cases E10, E12 and E15 of heartbeat's specification (tests/tools/heartbeat_cases.py).
+"""Cases E10, E12 and E15 of heartbeat's specification (tests/data/heartbeat-cases.txt).
 
 E10 covers partitions and their healing, E12 the loss of the ping node, and E15 clock steps and lost or replayed
 packets. Two simulated nodes run active/active without the kernel guard. The tests check where the groups run and what
-is logged. docs/reference/heartbeat-cases.md describes heartbeat's behavior.
+is logged.
 """
 
 from __future__ import annotations

@@ -1,11 +1,10 @@
-"""Cases E9 and E11 of heartbeat's specification (tests/tools/heartbeat_cases.py).
+"""Cases E9 and E11 of heartbeat's specification (tests/data/heartbeat-cases.txt).
 
 E9 covers standby and takeover with each scope: also without a peer, during a move, and when a node dies. E11 covers
 placement after a reboot, with and without failback. A scope is relative to the node that goes into standby or takes
 over: "local" means the groups that prefer that node.
 
-The tests check where the groups run on two simulated active/active nodes. docs/reference/heartbeat-cases.md describes
-heartbeat's behavior.
+The tests check where the groups run on two simulated active/active nodes.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Cases E5 to E8 and E14 of heartbeat's specification (tests/tools/heartbeat_cases.py).
+"""Cases E5 to E8 and E14 of heartbeat's specification (tests/data/heartbeat-cases.txt).
 
 E5 covers scripts that fail or hang, E6 and E7 the death of the peer, E8 the order of startup, and E14 a shutdown during
-a transition. The tests check what runs on two simulated nodes. docs/reference/heartbeat-cases.md describes heartbeat's
-behavior.
+a transition. The tests check what runs on two simulated nodes.
 """
 
 from __future__ import annotations

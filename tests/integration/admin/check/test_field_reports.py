@@ -1,7 +1,7 @@
 """Test that `hbctl check` names the cause and the fix for mistakes reported by real administrators.
 
 Each case builds a host in its own namespaces and searches the command's output. The reports are listed in
-docs/reference/heartbeat-cases.md.
+tests/data/heartbeat-cases.txt.
 """
 
 from __future__ import annotations
