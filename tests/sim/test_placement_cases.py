@@ -12,7 +12,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import FenceDevice
 from hbcore.model.events import Actor, CommandReceived
-from hbcore.sim.majority_scenario import build_cluster
+from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
 
 FENCED_SUBSETS = [
@@ -52,7 +52,7 @@ def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exc
     first, second = config.resource_nodes
     rival, group = (replace(item, exclusive=exclusive, failback=True) for item in config.groups)
     rival = replace(rival, prefer=(first, second))
-    group = replace(group, prefer=(second, first), apart=(rival.name,))
+    group = replace(group, prefer=(second, first), never_with=(rival.name,))
     case = PlacementCase(0, replace(config, groups=(rival, group)))
     owner = case.world.machines[1]
     case.execute(Command(CommandVerb.STANDBY, first), owner)

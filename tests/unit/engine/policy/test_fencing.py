@@ -15,9 +15,9 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
-from hbcore.sim.membership_scenario import with_nodes
+from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 THREE = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))
 DATABASE = "mysqld0"
@@ -276,7 +276,7 @@ def list_previewed_starts(sim: MajoritySim, lost_node: str) -> dict[str, str]:
 def test_confirmation_previews_only_the_starts_that_it_causes() -> None:
     config = build_cluster(5, 2, exclusive_groups=1)
     first, second = sorted(config.groups, key=lambda group: not group.exclusive)
-    sim = MajoritySim(replace(config, groups=(first, replace(second, after=(first.name,)))))
+    sim = MajoritySim(replace(config, groups=(first, replace(second, starts_after=(first.name,)))))
     assert sim.owners(first.name) == ["node2"]
     for number in (2, 1):
         sim.node(number).power_off()
