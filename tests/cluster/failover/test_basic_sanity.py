@@ -1,8 +1,8 @@
 """Heartbeat's BasicSanityCheck: one real node with a configured peer that never appears.
 
 tests/data/heartbeat-cases.txt lists the individual checks. The original configuration is used as far as it is
-supported. `hbctl config check` must reject the rest line by line: ping nodes that are this host, the `stonith_host` line, and
-an address that is its subnet's broadcast address.
+supported. `hbctl config check` must reject the rest line by line: ping nodes that are this host, the `stonith_host`
+line, and an address that is its subnet's broadcast address.
 """
 
 from __future__ import annotations
