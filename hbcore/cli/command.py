@@ -17,7 +17,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -179,7 +179,11 @@ class HbctlParameter(TranslatedHelp, click.Parameter):
 
 
 class HbctlOption(HbctlParameter, click.Option):
-    pass
+    """An option. The help lists it in a section of its own if it is `pacemaker_only`."""
+
+    def __init__(self, *args: Any, pacemaker_only: bool = False, **settings: Any) -> None:
+        super().__init__(*args, **settings)
+        self.pacemaker_only = pacemaker_only
 
 
 class SharedOption(HbctlOption):
@@ -196,10 +200,12 @@ class HbctlCommand(TranslatedHelp, click.Command):
     Attributes:
         path: Its place in the tree, such as "group move".
         example_code: The message code of its examples, if the catalog has it.
+        pacemaker_only: It works only on a Pacemaker cluster.
     """
 
     path = ""
     example_code = ""
+    pacemaker_only = False
 
     def describe(self) -> HelpPage:
         """Return the command's help in the current language."""
@@ -207,21 +213,26 @@ class HbctlCommand(TranslatedHelp, click.Command):
 
         ctx = click.Context(self)
 
-        def list_rows(matches: Callable[[click.Parameter], bool]) -> list[tuple[str, str]]:
+        def list_rows(params: Iterable[click.Parameter]) -> list[tuple[str, str]]:
             rows = []
-            for param in filter(matches, self.params):
+            for param in params:
                 if isinstance(param, HbctlParameter) and (record := param.get_help_record(ctx)):
                     is_required = param.required and isinstance(param, click.Option)
                     text = param.help or ""
                     rows.append((record[0], format_message("option-required", text=text) if is_required else text))
             return rows
 
+        options = [param for param in self.params if type(param) is HbctlOption]
+        description = self.help or ""
+        if self.pacemaker_only:
+            description += f"\n\n{format_message('help-pacemaker-only')}"
         return HelpPage(
             usage=" ".join(["hbctl", *self.path.split(), *self.collect_usage_pieces(ctx)]),
-            description=self.help or "",
-            arguments=list_rows(lambda param: isinstance(param, click.Argument)),
-            options=list_rows(lambda param: not isinstance(param, click.Argument | SharedOption)),
-            shared_options=list_rows(lambda param: isinstance(param, SharedOption)),
+            description=description,
+            arguments=list_rows(param for param in self.params if isinstance(param, click.Argument)),
+            options=list_rows(param for param in options if not param.pacemaker_only),
+            pacemaker_options=list_rows(param for param in options if param.pacemaker_only),
+            shared_options=list_rows(param for param in self.params if isinstance(param, SharedOption)),
             examples=format_message(self.example_code).splitlines() if self.example_code in CATALOG else [],
         )
 
@@ -239,7 +250,7 @@ class HbctlCommand(TranslatedHelp, click.Command):
 
 
 def option(*names: str, help: str, **settings: Any) -> Callable[[F], F]:
-    """Like `click.option`, with a message code as `help`."""
+    """Like `click.option`, with a message code as `help`, and the setting `pacemaker_only`."""
     return click.option(*names, cls=HbctlOption, help=help, **settings)
 
 

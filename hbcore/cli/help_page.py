@@ -20,6 +20,7 @@ class HelpPage(NamedTuple):
 
     Attributes:
         commands: The commands of a group, by section title.
+        pacemaker_options: The options that work only on a Pacemaker cluster.
         shared_options: The options that mean the same in every command that has them.
         notes: Paragraphs that end the help.
     """
@@ -28,6 +29,7 @@ class HelpPage(NamedTuple):
     description: str
     arguments: Sequence[Row]
     options: Sequence[Row]
+    pacemaker_options: Sequence[Row]
     shared_options: Sequence[Row]
     examples: Sequence[str]
     commands: Sequence[tuple[str, Sequence[Row]]] = ()
@@ -41,6 +43,7 @@ def format_page(page: HelpPage) -> str:
         *page.commands,
         (format_message("heading-arguments"), page.arguments),
         (format_message("heading-options"), page.options),
+        (format_message("heading-pacemaker-options"), page.pacemaker_options),
         (format_message("heading-shared-options"), page.shared_options),
     ]
     term_widths = [display_width(term) for _, rows in sections for term, _ in rows]

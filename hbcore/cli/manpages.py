@@ -48,6 +48,9 @@ def _render_command(path: str, page: HelpPage) -> Iterator[str]:
     yield f".SS {_escape_roff(path)}\n.B {_escape_roff(page.usage)}\n"
     yield from _render_paragraphs(page.description)
     yield from (_render_item(*row) for row in (*page.arguments, *page.options))
+    if page.pacemaker_options:
+        yield f".PP\n{format_message('heading-pacemaker-options')}:\n"
+        yield from (_render_item(*row) for row in page.pacemaker_options)
     shared = ", ".join(term for term, __ in page.shared_options)
     yield f".PP\n{format_message('heading-shared-options')}: {_escape_roff(shared)}\n"
     yield f".PP\n.RS\n{_render_verbatim(page.examples)}.RE\n"

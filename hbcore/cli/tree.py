@@ -140,6 +140,7 @@ COMMANDS = {
     "replay": "diagnose.replay:replay",
 }
 HIDDEN = ("stdio", "replay")
+PACEMAKER_ONLY = ("group ban", "group promote", "group unmanage", "group manage")
 
 # The sections of `hbctl --help`, by the message code of their title.
 SECTIONS = {
@@ -241,7 +242,7 @@ class CommandGroup(HbctlCommand, click.Group):
 
     def describe(self) -> HelpPage:
         summaries = summarize_children(self.path)
-        sections = {"heading-commands": tuple(summaries)} if self.path else SECTIONS
+        sections = self._split_by_backend(list(summaries)) if self.path else SECTIONS
         see_also = format_message("help-see-commands", command=f"hbctl {self.path}".rstrip())
         page = super().describe()
         return page._replace(
@@ -251,6 +252,11 @@ class CommandGroup(HbctlCommand, click.Group):
             ],
             notes=[see_also] if self.path else [format_message("help-exit-codes"), see_also],
         )
+
+    def _split_by_backend(self, names: Sequence[str]) -> dict[str, tuple[str, ...]]:
+        pacemaker = tuple(name for name in names if f"{self.path} {name}" in PACEMAKER_ONLY)
+        common = tuple(name for name in names if name not in pacemaker)
+        return {"heading-commands": common, "heading-pacemaker-commands": pacemaker}
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem[str]]:
         from click.shell_completion import CompletionItem
@@ -275,5 +281,9 @@ def load_command(path: str) -> HbctlCommand:
 
 def _name_command(command: HbctlCommand, path: str) -> None:
     code = path.replace(" ", "-") or "hbctl"
-    command.path, command.name, command.hidden = path, path.rpartition(" ")[2] or "hbctl", path in HIDDEN
-    command.help_code, command.example_code = f"help-{code}", f"example-{code}"
+    command.path = path
+    command.name = path.rpartition(" ")[2] or "hbctl"
+    command.hidden = path in HIDDEN
+    command.pacemaker_only = path in PACEMAKER_ONLY
+    command.help_code = f"help-{code}"
+    command.example_code = f"example-{code}"

@@ -137,7 +137,7 @@ def render_latest_output(outputs: Sequence[OperationOutput], shorten: Callable[[
     seen: set[str] = set()
     for output in sorted(outputs, key=lambda run: -run.at):
         failed = output.outcome in ("failed", "unknown")
-        if failed or (output.operation != "status" and output.resource not in seen):
+        if failed or (output.operation != "monitor" and output.resource not in seen):
             seen.add(output.resource)
             lines.append(((format_time(output.at) + " ", "muted"), _summarize_output(output, shorten)))
             tail = output.lines[-MAX_OUTPUT_LINES:] or ([output.detail] if failed else [])

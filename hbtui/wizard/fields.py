@@ -65,7 +65,7 @@ def build_policy_fields(
     fields: list[FormField] = []
     if has_option("check"):
         for prefix in draft.check_prefixes:
-            kind = FormField("kind", "Node check", help="Runs on every node. The group leaves a node where it fails.")
+            kind = FormField("kind", "Group check", help="Runs on every node. The group leaves a node where it fails.")
             fields += [*_build_check_fields(kind, prefix), _build_leader_field(prefix)]
         fields.append(
             FormField("all-fail", "If all nodes fail", kind="choice",

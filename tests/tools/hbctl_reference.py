@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from hbcore.cli import tree
+from hbcore.cli.help_page import HelpPage, Row
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from tests.support.paths import ROOT
 
@@ -25,20 +26,42 @@ def _render_commands() -> Iterator[str]:
     pages = {path: tree.load_command(path).describe() for path in tree.COMMANDS if path not in tree.HIDDEN}
     shared = dict(row for page in (root, *pages.values()) for row in page.shared_options)
     yield "## Common options"
-    yield "Each command lists those that it accepts."
+    yield "These mean the same in every command that has them. `hbctl COMMAND --help` shows which those are."
     yield _render_list(shared.items())
+    described: dict[Row, str] = {}
     for title, rows in root.commands:
         yield f"## {title}"
         for name, _ in rows:
             for path, page in pages.items():
                 if path.split()[0] == name:
-                    yield from (f"### hbctl {path}", f"    {page.usage}", _escape(page.description))
-                    if page.arguments or page.options:
-                        yield _render_list([*page.arguments, *page.options])
-                    yield "Common options: " + ", ".join(f"`{re.split('[ ,]', t)[0]}`" for t, _ in page.shared_options)
-                    yield "\n".join(["```sh", *page.examples, "```"])
+                    yield from _render_command(path, page, described)
     yield "## Internal commands"
     yield _render_list((f"hbctl {path}", tree.load_command(path).describe().description) for path in tree.HIDDEN)
+
+
+def _render_command(path: str, page: HelpPage, described: dict[Row, str]) -> Iterator[str]:
+    """Yield a command's section. `described` has the command under which each option was first described."""
+    yield from (f"### hbctl {path}", f"    {page.usage}", _escape(page.description))
+    if lines := [*map(_format_row, page.arguments), *_format_options(path, page.options, described)]:
+        yield "\n".join(lines)
+    if page.pacemaker_options:
+        yield "Options for Pacemaker only:"
+        yield "\n".join(_format_options(path, page.pacemaker_options, described))
+    if list(page.examples) != [f"hbctl {path}"]:
+        yield "\n".join(["```sh", *page.examples, "```"])
+
+
+def _format_options(path: str, rows: Iterable[Row], described: dict[Row, str]) -> Iterator[str]:
+    """Describe the new options, and refer to an earlier command for the others."""
+    repeated: dict[str, list[str]] = {}
+    for row in rows:
+        first_path = described.setdefault(row, path)
+        if first_path == path:
+            yield _format_row(row)
+        else:
+            repeated.setdefault(first_path, []).append(f"`{row[0].split()[0].rstrip(',')}`")
+    for first_path, names in repeated.items():
+        yield f"- {', '.join(names)}: as for [{first_path}](#hbctl-{first_path.replace(' ', '-')})"
 
 
 def _render_other_names() -> Iterator[str]:
@@ -50,8 +73,13 @@ def _render_other_names() -> Iterator[str]:
     )
 
 
-def _render_list(rows: Iterable[tuple[str, str]]) -> str:
-    return "\n".join(f"- `{term}`: {_escape(text)}" for term, text in rows)
+def _render_list(rows: Iterable[Row]) -> str:
+    return "\n".join(map(_format_row, rows))
+
+
+def _format_row(row: Row) -> str:
+    term, text = row
+    return f"- `{term}`: {_escape(text)}"
 
 
 def _render_table(header: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:

@@ -80,7 +80,7 @@ def _kill_service(cluster: Cluster) -> None:
 
 
 def _query_status_outputs(cluster: Cluster) -> Any:
-    return cluster.call_api("node1", "output", group=GROUP, resource="httpd", operation="status")
+    return cluster.call_api("node1", "output", group=GROUP, resource="httpd", operation="monitor")
 
 
 def _kill_daemon(cluster: Cluster) -> None:

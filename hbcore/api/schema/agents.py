@@ -30,7 +30,7 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
     """The result and output of the latest run of one resource operation on one node.
 
     Attributes:
-        outcome: "ok" or "failed"; for a status operation, "running", "stopped", "unknown" or "unproved" (it
+        outcome: "ok" or "failed"; for a monitor operation, "running", "stopped", "unknown" or "unproved" (it
             succeeded, but the script may not implement it).
         exit_code: The exit code, or the negated number of the signal that ended the process; null if there was neither.
         detail: A description of the outcome.

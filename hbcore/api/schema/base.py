@@ -11,7 +11,7 @@ from msgspec.structs import force_setattr
 from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
 Role = Literal["viewer", "operator", "admin"]
-Operation = Literal["start", "stop", "status"]
+Operation = Literal["start", "stop", "monitor"]
 
 
 class ApiStruct(msgspec.Struct, frozen=True, kw_only=True, gc=False):

@@ -132,8 +132,8 @@ def rollback(invocation: Invocation, version: int) -> int:
 @argument("key", help="help-config-set-key")
 @argument("values", metavar="[VALUE]...", nargs=-1, help="help-config-set-value")
 @option("--unset", is_flag=True, help="help-config-set-unset")
-@option("--defaults", type=click.Choice(get_args(DefaultsKind)), help="help-config-set-defaults")
-@option("--node", metavar="NODE", help="help-config-set-node")
+@option("--defaults", type=click.Choice(get_args(DefaultsKind)), pacemaker_only=True, help="help-config-set-defaults")
+@option("--node", metavar="NODE", pacemaker_only=True, help="help-config-set-node")
 @edit_options
 def set_setting(
     invocation: Invocation,

@@ -58,9 +58,9 @@ def list_constraints(invocation: Invocation) -> int:
 
 @command
 @_constraint_arguments(required=True)
-@option("--role", type=_ROLE, help="help-constraint-role")
-@option("--other-role", type=_ROLE, help="help-constraint-other-role")
-@option("--score", metavar="SCORE", callback=_parse_score, help="help-constraint-score")
+@option("--role", type=_ROLE, pacemaker_only=True, help="help-constraint-role")
+@option("--other-role", type=_ROLE, pacemaker_only=True, help="help-constraint-other-role")
+@option("--score", metavar="SCORE", callback=_parse_score, pacemaker_only=True, help="help-constraint-score")
 @edit_options
 def add(invocation: Invocation, **fields: Any) -> int:
     return run_change(invocation, AddConstraint(**fields))
@@ -68,7 +68,7 @@ def add(invocation: Invocation, **fields: Any) -> int:
 
 @command
 @_constraint_arguments(required=False)
-@option("--id", "constraint_id", metavar="ID", default="", help="help-constraint-id")
+@option("--id", "constraint_id", metavar="ID", default="", pacemaker_only=True, help="help-constraint-id")
 @edit_options
 def remove(
     invocation: Invocation, group: str | None, kind: ConstraintKind | None, other: str | None, constraint_id: str

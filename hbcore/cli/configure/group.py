@@ -54,8 +54,8 @@ _settings_options = combine_decorators(
         type=click.Choice(("confirm", "allow", "")),
         help="help-group-stale-data",
     ),
-    option("--clone", type=click.Choice(("yes", "promotable", "no")), help="help-group-clone"),
-    option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
+    option("--clone", type=click.Choice(("yes", "promotable", "no")), pacemaker_only=True, help="help-group-clone"),
+    option("--meta", metavar="NAME=VALUE", multiple=True, pacemaker_only=True, help="help-meta"),
 )
 
 

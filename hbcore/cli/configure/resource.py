@@ -31,10 +31,15 @@ _policy_options = combine_decorators(
     option("--settle", metavar="DURATION", help="help-resource-settle"),
     option("--has-status", metavar="true|false", help="help-resource-has-status"),
     option("--per-node", metavar="true|false", help="help-resource-per-node"),
-    option("--promote-timeout", metavar="DURATION", help="help-resource-promote-timeout"),
-    option("--demote-timeout", metavar="DURATION", help="help-resource-demote-timeout"),
-    option("--promoted-monitor-interval", metavar="DURATION", help="help-resource-promoted-monitor-interval"),
-    option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
+    option("--promote-timeout", metavar="DURATION", pacemaker_only=True, help="help-resource-promote-timeout"),
+    option("--demote-timeout", metavar="DURATION", pacemaker_only=True, help="help-resource-demote-timeout"),
+    option(
+        "--promoted-monitor-interval",
+        metavar="DURATION",
+        pacemaker_only=True,
+        help="help-resource-promoted-monitor-interval",
+    ),
+    option("--meta", metavar="NAME=VALUE", multiple=True, pacemaker_only=True, help="help-meta"),
 )
 
 

@@ -66,7 +66,8 @@ class NagiosResult(Struct, frozen=True):
 def health(invocation: Invocation) -> int:
     """Print the result of the check and return its state as the exit code.
 
-    An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN.
+    An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN. So is an answer that cannot be
+    decoded, such as a state that a newer version has added.
     """
 
     async def check_health(client: ApiClient) -> NagiosResult:
@@ -77,9 +78,8 @@ def health(invocation: Invocation) -> int:
     try:
         result = invocation.run_until_interrupted(query_as_viewer(invocation, check_health))
     except ControlError as error:
-        result = NagiosResult(
-            CRITICAL if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON else UNKNOWN, str(error)
-        )
+        is_down = error.code != "bad-response" and EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON
+        result = NagiosResult(CRITICAL if is_down else UNKNOWN, str(error))
     if invocation.json:
         print_json({**structs.asdict(result), "state": STATE_NAMES[result.state]})
     else:

@@ -141,12 +141,13 @@ class DaemonBackend:
         return sorted([*self._get_local_output(params), *remote], key=lambda output: output.at)
 
     def _get_local_output(self, params: OutputParams) -> list[OperationOutput]:
-        outputs = self._outputs.find(params.group, params.resource, params.operation or "")
+        action = "status" if params.operation == "monitor" else params.operation  # the name that scripts know
+        outputs = self._outputs.find(params.group, params.resource, action or "")
         fields = [
             {
                 "group": output.group,
                 "resource": output.resource,
-                "operation": output.operation,
+                "operation": "monitor" if output.operation == "status" else output.operation,
                 "event": output.event,
                 "outcome": output.outcome.value,
                 "exit_code": output.exit_code,

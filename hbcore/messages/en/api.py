@@ -71,7 +71,8 @@ MESSAGES: dict[str, str] = {
     "{local_api}. Use the same major version on both.",
     "lost": "The connection to {target} was lost.",
     "timeout": "{target} did not respond to {method} within {seconds} s.",
-    "bad-response": "{target} sent an invalid message: {error}.",
+    "bad-response": "{target} sent an invalid message: {error}. If it runs a newer version of hbtui, upgrade this "
+    "machine too.",
     # The tunnel between daemons
     "tunnel-not-a-server": "{node} has only a witness's credential, but this needs a server's. To turn a witness into"
     " a server, remove the node and add it again.",

@@ -36,10 +36,13 @@ MESSAGES: dict[str, str] = {
     "heading-diagnose": "Diagnostics and monitoring",
     "heading-other": "Other commands",
     "heading-commands": "Commands",
+    "heading-pacemaker-commands": "Commands for Pacemaker only",
     "heading-arguments": "Arguments",
     "heading-options": "Options",
+    "heading-pacemaker-options": "Options for Pacemaker only",
     "heading-shared-options": "Common options",
     "heading-examples": "Examples",
+    "help-pacemaker-only": "This command is for Pacemaker clusters only.",
     "option-required": "{text} (required)",
     # Usage errors
     "usage-error": "{reason}",

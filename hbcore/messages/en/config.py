@@ -488,8 +488,8 @@ YAML = {
     "reports changes immediately: remove the line",
     "has-status-not-script": "{resource} always has a status: remove `has_status: false`, which is only for scripts in "
     "resource.d and init.d",
-    "script-ignores-arguments": "script {resource} ignores its arguments, so every status check would run it, even on "
-    "a standby: set `has_status: false` for it in hbcore.yaml (`hbctl group add|edit --policy "
+    "script-ignores-arguments": "script {resource} ignores its arguments, so every probe or monitor would run it, "
+    "even on a standby: set `has_status: false` for it in hbcore.yaml (`hbctl group add|edit --policy "
     "{resource}:has_status=false`)",
     "filesystem-not-exclusive": "group {group} must be exclusive, because mounting {resource} on two nodes would "
     "corrupt it: remove `exclusive: false` (`--auto-exclusive` in `hbctl group add|edit`)",

@@ -57,8 +57,8 @@ MESSAGES: dict[str, str] = {
     "help-resource-params": "parameters of its agent, with any value; NAME= removes one, and NAME=- prompts for a "
     "password",
     "help-resource-after": "start it directly after this resource",
-    "help-resource-monitor-interval": "time between status checks, or never (default: 10s)",
-    "help-resource-monitor-timeout": "timeout of a status check",
+    "help-resource-monitor-interval": "time between monitor operations, or never (default: 10s)",
+    "help-resource-monitor-timeout": "timeout of the monitor operation",
     "help-resource-start-timeout": "timeout of the start operation",
     "help-resource-stop-timeout": "timeout of the stop operation",
     "help-resource-on-fail": "after a failure, restart it in place (default), move its group, or only report it",

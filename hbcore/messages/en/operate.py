@@ -98,16 +98,15 @@ MESSAGES: dict[str, str] = {
     "help-group-cleanup": "Clear a group's failures, so that it is tried again. Run it after you have fixed the "
     "cause. A pin is kept.",
     "example-group-cleanup": "hbctl group cleanup web",
-    "help-group-ban": "Keep a group off a node (Pacemaker). The ban lasts until `hbctl group unpin`.",
+    "help-group-ban": "Keep a group off a node. The ban lasts until `hbctl group unpin`.",
     "example-group-ban": "hbctl group ban web node2",
     "help-banned-node": "the node on which the group must not run",
-    "help-group-promote": "Promote a clone on a node (Pacemaker).",
+    "help-group-promote": "Promote a clone on a node.",
     "example-group-promote": "hbctl group promote database node2",
     "help-promoted-node": "the node whose instance is promoted",
-    "help-group-unmanage": "Stop managing a group, but monitor it (Pacemaker).",
+    "help-group-unmanage": "Stop managing a group, but monitor it.",
     "example-group-unmanage": "hbctl group unmanage web",
-    "help-group-manage": "Resume managing a group (Pacemaker). This also ends its maintenance and enables its "
-    "monitors.",
+    "help-group-manage": "Resume managing a group. This also ends its maintenance and enables its monitors.",
     "example-group-manage": "hbctl group manage web",
     # Resources and agents
     "help-resource-list": "List the resources of all groups, in start order.",
@@ -122,7 +121,8 @@ MESSAGES: dict[str, str] = {
     "that its group is tried again.",
     "example-resource-cleanup": "hbctl resource cleanup apache2",
     "help-resource-logs": "Show the output of a resource's last operations. Each node keeps 64 KiB of its last start, "
-    "stop and status. For a systemd unit, an admin also gets its journal from the node on which it runs or failed.",
+    "stop and monitor operation. For a systemd unit, an admin also gets its journal from the node on which it runs or "
+    "failed.",
     "example-resource-logs": "hbctl resource logs apache2 --follow\nhbctl resource logs apache2 --operation start",
     "help-agent-list": "List the installed resource agents and services. The names can be used in `hbctl group add`.",
     "example-agent-list": "hbctl agent list sql\nhbctl agent list --class systemd",

@@ -3,11 +3,11 @@
 MESSAGES: dict[str, str] = {
     # Constraints
     "help-constraint-role": "the instances of GROUP that are meant, if it is a promotable clone; started means all. "
-    "The default is promoted for a colocation with anything but a plain clone (Pacemaker)",
-    "help-constraint-other-role": "the same for OTHER; the default is promoted (Pacemaker)",
-    "help-constraint-score": "INFINITY makes it mandatory, and a number a preference. The default is INFINITY, or 100"
-    " for prefers. For starts-after, 0 makes it optional (Pacemaker)",
-    "help-constraint-id": "remove the constraint with this ID, as shown by `hbctl constraint list` (Pacemaker)",
+    "The default is promoted for a colocation with anything but a plain clone",
+    "help-constraint-other-role": "the same for OTHER; the default is promoted",
+    "help-constraint-score": "INFINITY makes it mandatory, and a number a preference. The default is INFINITY, or 100 "
+    "for prefers. For starts-after, 0 makes it optional",
+    "help-constraint-id": "remove the constraint with this ID, as shown by `hbctl constraint list`",
     "usage-constraint-remove": "specify either GROUP, the kind of constraint and OTHER, or --id",
     "constraint-score-form": "Enter INFINITY or a number from 0 to 999999",
     "pcmk-constraint-avoids": "{group} avoids {other}.",
@@ -27,7 +27,7 @@ MESSAGES: dict[str, str] = {
     "tui-role-unpromoted": "unpromoted (replicas)",
     # Clones
     "help-group-clone": "run it on every node (yes), also promote one instance (promotable), or run it on one node "
-    "(no). A clone that loses either property is restarted (Pacemaker)",
+    "(no). A clone that loses either property is restarted",
     "pcmk-describe-clone": "Clone: runs on several nodes at once.",
     "pcmk-describe-promotable": "Promotable clone: runs on several nodes at once, with a primary.",
     "pcmk-clone-unsupported": "{group} is a bundle or a fence device, and cannot be made a clone.",
@@ -39,12 +39,11 @@ MESSAGES: dict[str, str] = {
     "--clone yes, or another agent.",
     "pcmk-clone-needed": "The agent of {name} serves only after a promotion. Use --clone promotable.",
     # Operations and meta attributes
-    "help-meta": "set a meta attribute, such as resource-stickiness=100; an empty value removes it. Can be repeated "
-    "(Pacemaker)",
-    "help-resource-promote-timeout": "the timeout of the promote operation (Pacemaker)",
-    "help-resource-demote-timeout": "the timeout of the demote operation (Pacemaker)",
-    "help-resource-promoted-monitor-interval": "the time between status checks of the promoted instance. It must "
-    "differ from --monitor-interval (Pacemaker)",
+    "help-meta": "set a meta attribute, such as resource-stickiness=100; an empty value removes it. Can be repeated",
+    "help-resource-promote-timeout": "the timeout of the promote operation",
+    "help-resource-demote-timeout": "the timeout of the demote operation",
+    "help-resource-promoted-monitor-interval": "the time between monitor operations of the promoted instance. It must "
+    "differ from --monitor-interval",
     "pcmk-same-interval": "Two monitors of {name} would have the interval {interval}, and Pacemaker would run only "
     "one. Give --monitor-interval and --promoted-monitor-interval different values.",
     "pcmk-meta-form": "--meta takes NAME=VALUE. To remove an attribute, write NAME= without a value.",
@@ -59,8 +58,8 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-meta": "A meta attribute of Pacemaker. Leave it empty to use the default.",
     # Cluster properties, defaults and node attributes
     "help-config-set-defaults": "set a default of all resources, such as resource-stickiness, or of all operations, "
-    "such as timeout (Pacemaker)",
-    "help-config-set-node": "set a permanent attribute of this node (Pacemaker)",
+    "such as timeout",
+    "help-config-set-node": "set a permanent attribute of this node",
     "pcmk-property-unknown": "Pacemaker has no cluster property {name}; did you mean {closest}?",
     "pcmk-property-is-default": "{name} is not a cluster property. To set it as a default, add --defaults {kind}.",
     "pcmk-property-managed": "{name} is set by Pacemaker itself, and cannot be changed.",

@@ -56,7 +56,7 @@ def test_hooks_follow_the_group_but_not_a_restart() -> None:
         restart = json.loads(c.hbctl("node2", "resource", "restart", "httpd", "--group", "web", "--json").out)
         assert restart["result"]["ok"]
         runs = json.loads(c.hbctl("node1", "resource", "logs", "httpd", "--json").out)["operations"]
-        own = [run["operation"] for run in runs if run["node"] == HOST["node1"] and run["operation"] != "status"]
+        own = [run["operation"] for run in runs if run["node"] == HOST["node1"] and run["operation"] != "monitor"]
         assert own == ["stop", "start"]
         assert [resource["failcount"] for resource in group_status(c, "node1")["resources"]] == [0, 0]
 

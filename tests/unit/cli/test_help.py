@@ -83,6 +83,13 @@ def test_root_help_lists_every_visible_command_once() -> None:
     assert sorted(name for names in tree.SECTIONS.values() for name in names) == sorted(tree.summarize_children(""))
 
 
+def test_pacemaker_commands_and_options_have_their_own_sections() -> None:
+    common, pacemaker = ({name for name, _ in rows} for _, rows in tree.load_path("group").describe().commands)
+    assert "move" in common - pacemaker and "ban" in pacemaker - common
+    page = tree.load_path("resource set").describe()
+    assert "--meta NAME=VALUE" in dict(page.pacemaker_options).keys() - dict(page.options).keys()
+
+
 def test_help_of_groups_imports_no_command() -> None:
     code = "import sys\nfrom hbcore.cli.hbctl import main\nmain(['-h'])\nmain(['group', '-h'])\nprint(*sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)

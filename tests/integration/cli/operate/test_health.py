@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 from subprocess import run
@@ -114,6 +115,14 @@ def test_health_command_prints_the_state_and_sets_the_exit_code(served: ServerTh
     result = served.hbctl("health")
     assert result.returncode == 1 and result.stdout.startswith("HBTUI WARNING - ")
     assert '"state":"WARNING"' in served.hbctl("health", "--json").stdout
+
+
+def test_state_of_a_newer_version_is_unknown(served: ServerThread) -> None:
+    status = served.cluster.current_status
+    served.cluster.current_status = replace(status, groups=[replace(status.groups[0], state="migrating")])
+    assert served.hbctl("health").returncode == 3
+    result = served.hbctl("status", "--json")
+    assert (result.returncode, json.loads(result.stdout)["error"]["code"]) == (1, "bad-response")
 
 
 def test_missing_daemon_is_critical_and_usage_error_is_unknown(runtime: Path) -> None:

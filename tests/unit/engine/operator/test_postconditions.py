@@ -21,7 +21,6 @@ from tests.support.sim.configs import with_fence_devices
 
 # Commands with --dry-run that change only the host, or need Pacemaker. Any other is in the table of postconditions.
 HOST_ONLY = {"lb setup-real-server", *(f"system install {name}" for name in tree.list_children("system install"))}
-PACEMAKER_ONLY = {"group ban", "group promote", "group unmanage", "group manage"}
 
 
 def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> PendingCommand:
@@ -46,7 +45,7 @@ def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> 
     section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
     changing = {path for path in tree.COMMANDS if any(p.name == "dry_run" for p in tree.load_command(path).params)}
-    changing -= {*HOST_ONLY, *PACEMAKER_ONLY, *tree.HIDDEN}
+    changing -= {*HOST_ONLY, *tree.PACEMAKER_ONLY, *tree.HIDDEN}
     assert "group move" in changing
     assert {name for name in changing if f"`{name}`" not in first_column} == set()
 
