@@ -72,15 +72,11 @@ def relaunch(*options: str) -> str:
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
 
-INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show what they report for each fault.
+INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show the message for each fault: the title of the worst
+[incident](tui.md#incidents) in `hbctl status` and the TUI, followed by its first detail. If a cell begins with another
+command, it is that command's output. A dash means that there is no message.
 
-- **First message** is the title of the worst [incident](tui.md#incidents) in `hbctl status` and the TUI, followed by
-  its first detail. If the cell begins with another command, it is that command's output. A dash means that there is
-  no message.
-- **`hbctl doctor`** is its first finding, with the suggested fix.
-
-Each fault was injected into a two-node cluster with a web server by `python -m tests.tools.fault_catalog`, which
-generates this page.
+`python -m tests.tools.fault_catalog` injects each fault into a two-node cluster, and generates this page.
 """
 HEADINGS = {
     "service": "Services",
@@ -364,25 +360,27 @@ def _extract_first_finding(text: str, default: str) -> str:
     return " ".join((re.sub(r"^\S+ (error|warning): ", "", lines[index]), fix)).strip()
 
 
+def _format_message(row: Diagnosis) -> str:
+    """Return the first message, or the finding of `hbctl doctor` if only that names the cause."""
+    if format_cause_sources(row) == "doctor":
+        return f"`hbctl doctor`: {row.doctor_finding}"
+    if row.fault.command == ("hbctl", "status"):
+        return row.first_message
+    return f"`{' '.join(row.fault.command)}`: {row.first_message}"
+
+
 def render_page(rows: list[Diagnosis]) -> Iterator[str]:
     yield "# Troubleshooting"
     yield ""
     yield INTRODUCTION
-    first_count, either_count = (
-        sum("first" in format_cause_sources(r) for r in rows),
-        sum(format_cause_sources(r) != "NEITHER" for r in rows),
-    )
-    yield (
-        f"The first message names the cause in {first_count} of {len(rows)} faults; "
-        f"together with `hbctl doctor`, in {either_count}."
-    )
+    named_count = sum(format_cause_sources(row) != "NEITHER" for row in rows)
+    yield f"The message names the cause in {named_count} of {len(rows)} faults."
     kind = ""
     for row in rows:
         if row.fault.kind != kind:
             kind = row.fault.kind
-            yield from ("", f"## {HEADINGS[kind]}", "", "| Fault | First message | `hbctl doctor` |", "|---|---|---|")
-        prefix = "" if row.fault.command == ("hbctl", "status") else f"`{' '.join(row.fault.command)}`: "
-        cells = (row.fault.description, prefix + row.first_message, row.doctor_finding)
+            yield from ("", f"## {HEADINGS[kind]}", "", "| Fault | Message |", "|---|---|")
+        cells = (row.fault.description, _format_message(row))
         yield "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
 
 

@@ -150,7 +150,8 @@ def write_report() -> bool:
     for run in MUTATIONS:
         result = run.search()
         passed &= bool(result.violation)
-        mutations.append(f"| {run.rule} | {run.name} | {result.violation or 'NONE'} | {'; '.join(result.path)} |")
+        mutations.append(f"| {run.rule} | {run.name} | {result.violation or 'NONE'} |")
+        print(mutations[-1], "; ".join(result.path), flush=True)
     text = TEMPLATE.read_text().replace("@DATE@", time.strftime("%Y-%m-%d")).replace("@COMMIT@", current_commit())
     PAGE.write_text(text.replace("@SEARCHES@", "\n".join(searches)).replace("@MUTATIONS@", "\n".join(mutations)))
     print(f"wrote {PAGE}")
