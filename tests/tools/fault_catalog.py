@@ -72,7 +72,8 @@ def relaunch(*options: str) -> str:
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
 
-INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show the message for each fault: the title of the worst
+INTRODUCTION = """\
+Start with `hbctl status`, then run `hbctl doctor`. The tables show the message for each fault: the title of the worst
 [incident](tui.md#incidents) in `hbctl status` and the TUI, followed by its first detail. If a cell begins with another
 command, it is that command's output. A dash means that there is no message.
 
