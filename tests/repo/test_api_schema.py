@@ -40,8 +40,8 @@ def _retype(schema: Schema) -> None:
     schema["types"]["ClusterEvent"]["properties"]["at"] = {"type": "string"}
 
 
-def _reword(schema: Schema) -> None:
-    schema["types"]["NodeStatus"]["properties"]["state"]["enum"].append("asleep")
+def _drop_value(schema: Schema) -> None:
+    schema["types"]["NodeStatus"]["properties"]["state"]["enum"].remove("standby")
 
 
 def _require(schema: Schema) -> None:
@@ -71,7 +71,7 @@ def _forget(schema: Schema) -> None:
         (_drop, "NodeStatus.contact"),
         (_rename, "GroupStatus.node"),
         (_retype, "ClusterEvent.at"),
-        (_reword, "NodeStatus.state"),
+        (_drop_value, "NodeStatus.state"),
         (_require, "Action.token"),
         (_loosen, "ClusterStatus.groups"),
         (_remove, "wait"),
@@ -93,6 +93,7 @@ def test_additions_are_compatible() -> None:
     new["types"]["ClusterStatus"]["properties"]["mood"] = {"type": "string"}
     new["types"]["ClusterStatus"]["required"].append("mood")
     new["types"]["Action"]["properties"]["hint"] = {"type": "string"}
+    new["types"]["NodeStatus"]["properties"]["state"]["enum"].append("asleep")
     new["methods"]["sing"] = new["methods"]["ping"]
     assert find_breaking_changes(export_schema(), new) == []
 
