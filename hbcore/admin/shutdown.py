@@ -50,10 +50,7 @@ def plan_shutdown(command: str, *, force: bool, timeout_s: float) -> ChangePlan:
         duration_ms, after = asyncio.run(_stop_and_observe(before, on_progress, safe=not obstacle, timeout_s=timeout_s))
         groups_after = {group.name: group for group in after.groups} if after else {}
         groups = {group.name: groups_after.get(group.name) for group in before.groups} if before else {}
-        states = {
-            name: {"state": group.state if group else "unknown", "node": group.node if group else None}
-            for name, group in groups.items()
-        }
+        states = {name: _group_to_json(group) for name, group in groups.items()}
         done = make_message("stop-done", node=node, duration=round(duration_ms / 1000, 1))
         survived = force or before is None or _groups_survived(before, groups_after)
         return ApplyResult(
@@ -63,15 +60,29 @@ def plan_shutdown(command: str, *, force: bool, timeout_s: float) -> ChangePlan:
             details={"pid": pid, "duration_ms": duration_ms, "groups": states},
         )
 
-    warnings = [obstacle] if obstacle else plan.warnings if plan else []
-    preview = DraftResult(
+    return ChangePlan(_build_preview(command, node, before, plan, obstacle), apply)
+
+
+def _build_preview(
+    command: str, node: str, status: ClusterStatus | None, plan: ActionPlan | None, obstacle: Message | None
+) -> DraftResult:
+    """Return the preview for the result of `_forecast`."""
+    warnings = plan.warnings if plan else []
+    if obstacle is not None:
+        warnings = [obstacle]
+    return DraftResult(
         command=command,
         effects=[effect for effect in plan.effects if effect.kind != "mode"] if plan else [],
         steps=[make_message("stop-step", node=node), *(make_message("stop-warning", text=item) for item in warnings)],
-        display_names=before.display_names if before else {},
+        display_names=status.display_names if status else {},
         details={"warnings": msgspec.to_builtins(warnings)},
     )
-    return ChangePlan(preview, apply)
+
+
+def _group_to_json(group: GroupStatus | None) -> dict[str, str | None]:
+    if group is None:
+        return {"state": "unknown", "node": None}
+    return {"state": group.state, "node": group.node}
 
 
 def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bool:

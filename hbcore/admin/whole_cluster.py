@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection
+from functools import partial
 
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
@@ -104,32 +105,44 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
         except ControlError as error:
             errors[name] = error
     steps = [step for preview in previews.values() for step in preview.steps]
-    if any(not nodes.descriptions[name].is_running for name in previews) or any(map(list_suspended, statuses)):
+    starts_daemon = any(not nodes.descriptions[name].is_running for name in previews)
+    if starts_daemon or any(map(list_suspended, statuses)):
         steps.append(make_message("start-all-step-groups"))
     if not steps and (refusal := _describe_errors(errors)):
         raise ControlError.from_message(refusal)
     absent = [name for name in errors if _is_absent(name, statuses)]
     steps += [make_message("start-all-step-absent", node=name, error=errors[name]) for name in absent]
+    details = {"nodes": list(previews), "absent": absent}
+    draft = DraftResult(command=f"{request.format_command()} --all", steps=steps, details=details)
+    return ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
 
-    def apply(on_progress: ProgressCallback) -> ApplyResult:
-        for name in (name for name, preview in previews.items() if preview.changed):
-            try:
-                on_progress(make_message("start-all-node", node=name))
-                require_applied(nodes.channels[name], request, on_progress)
-            except ControlError as error:
-                errors[name] = error
-        started = [name for name in previews if name not in errors]
-        messages = [make_message("start-done", node=", ".join(started))] if started else []
+
+def _start_cluster(
+    nodes: ClusterNodes,
+    request: StartDaemon,
+    previews: dict[str, DraftResult],
+    errors: dict[str, ControlError],
+    on_progress: ProgressCallback,
+) -> ApplyResult:
+    """Start the nodes that have a preview, and then the groups. Nodes that fail to start are added to `errors`."""
+    for name, preview in previews.items():
+        if not preview.changed:
+            continue
         try:
-            resumed = _resume_groups(nodes, started, on_progress)
+            on_progress(make_message("start-all-node", node=name))
+            require_applied(nodes.channels[name], request, on_progress)
         except ControlError as error:
-            resumed = ApplyResult(refusal=make_message("start-all-incomplete", error=error))
-        refusal = _describe_errors(errors) or resumed.refusal
-        also = [resumed.refusal] if resumed.refusal is not None and resumed.refusal is not refusal else []
-        return ApplyResult(changed=True, messages=[*messages, *resumed.messages, *also], refusal=refusal)
-
-    command, details = f"{request.format_command()} --all", {"nodes": list(previews), "absent": absent}
-    return ChangePlan(DraftResult(command=command, steps=steps, details=details), apply)
+            errors[name] = error
+    started = [name for name in previews if name not in errors]
+    try:
+        resumed = _resume_groups(nodes, started, on_progress)
+    except ControlError as error:
+        resumed = ApplyResult(refusal=make_message("start-all-incomplete", error=error))
+    messages = [make_message("start-done", node=", ".join(started))] if started else []
+    messages += resumed.messages
+    if errors and resumed.refusal is not None:  # the result has room for only one refusal
+        messages.append(resumed.refusal)
+    return ApplyResult(changed=True, messages=messages, refusal=_describe_errors(errors) or resumed.refusal)
 
 
 def _is_absent(name: str, statuses: Collection[ClusterStatus]) -> bool:

@@ -254,31 +254,40 @@ class Changeset(Struct, frozen=True):
         for name, old_name in self.renamed_groups.items():
             rollout.inherit_overrides(name, old_name, reason, self.restore)
         rollout.begin_commit()
-        nodes = self._list_committers(rollout)
-        first_server = nodes[0]
-        committed: list[str] = []
+        remaining = self._list_committers(rollout)
+        first_server = remaining[0]
         witnesses = parse_draft(self.before).witnesses
-        while nodes:
-            if not committed and nodes[0] in witnesses:  # every server that was offered the change went down
-                lost = NodeWentDownError(first_server)
-                raise ControlError("review-outcome-unknown", node=first_server, reason=lost)
-            batch = nodes if committed else nodes[:1]
-            nodes = nodes[len(batch) :]
-            with ThreadPoolExecutor(len(batch)) as pool:
-                writes = {node: pool.submit(self._write_on, rollout, node, versions) for node in batch}
-            committed += [node for node, write in writes.items() if write.exception() is None]
-            for node, write in writes.items():
-                try:
-                    write.result()
-                except NodeWentDownError:
-                    if self.node_change is not None:
-                        raise  # a change of the node list requires all remaining nodes to be up
-                except ControlError as error:
-                    code = "review-partly-written" if committed else "review-rejected-by-peer"
-                    if not committed and (node in rollout.down_nodes or error.code in RETRYABLE_ERRORS):
-                        code = "review-outcome-unknown"
-                    raise ControlError(code, node=node, reason=error, done=", ".join(committed)) from None
+        committed: list[str] = []
+        while remaining and not committed:
+            node = remaining.pop(0)
+            if node in witnesses:  # every server that was offered the change went down
+                raise ControlError("review-outcome-unknown", node=first_server, reason=NodeWentDownError(first_server))
+            self._write_in_parallel(rollout, [node], versions, committed)
+        if remaining:
+            self._write_in_parallel(rollout, remaining, versions, committed)
         return versions[-1].ref
+
+    def _write_in_parallel(
+        self, rollout: Rollout, nodes: list[str], versions: list[StoredVersion], committed: list[str]
+    ) -> None:
+        """Commit the change on `nodes`, and append those that accept it to `committed`."""
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            writes = {node: pool.submit(self._write_on, rollout, node, versions) for node in nodes}
+        committed += [node for node, write in writes.items() if write.exception() is None]
+        for node, write in writes.items():
+            try:
+                write.result()
+            except NodeWentDownError:
+                if self.node_change is not None:
+                    raise  # a change of the node list requires all remaining nodes to be up
+            except ControlError as error:
+                if committed:
+                    code = "review-partly-written"
+                elif node in rollout.down_nodes or error.code in RETRYABLE_ERRORS:
+                    code = "review-outcome-unknown"
+                else:
+                    code = "review-rejected-by-peer"
+                raise ControlError(code, node=node, reason=error, done=", ".join(committed)) from None
 
     def _list_committers(self, rollout: Rollout) -> list[str]:
         """Return the nodes to write, in order. Witnesses come last, because nobody could fetch the change from one."""
@@ -454,22 +463,19 @@ def prepare(
         if not snapshot.has_edits:
             raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
-    if rollout is not None:
-        rollout.witnesses = parse_draft(after).witnesses
-    if rollout is not None and policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
-        rollout.detach_unreachable(compute_wire_digest(after))
-    if rollout is not None:
-        _require_no_lockout(rollout, parse_draft(before), parse_draft(after))
+
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
-        files = {node: _select_files(config_dir, after, node) for node in rollout.peers}
-        with ThreadPoolExecutor(1) as pool:
-            remote = pool.submit(rollout.validate_on_peers, files, node_change, ha_cf)
-            validations = {rollout.local_node: validate_files(config_dir, after, rollout.config_digest)}
-        validations |= remote.result()
+        new_config = parse_draft(after)
+        rollout.witnesses = new_config.witnesses
+        if policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
+            rollout.detach_unreachable(compute_wire_digest(after))
+        _require_no_lockout(rollout, parse_draft(before), new_config)
+        validations = _validate_on_all_nodes(config_dir, rollout, after, node_change, ha_cf)
     if has_changes and (latest := store.read_committed()).number > head.number:
         raise _make_conflict_error(latest)
+
     draft = Changeset(
         store,
         before,
@@ -491,6 +497,17 @@ def prepare(
     if rollout is None or node_change is not None or draft.has_errors:
         return draft
     return msgspec.structs.replace(draft, transition=_plan_transition(draft, rollout))
+
+
+def _validate_on_all_nodes(
+    config_dir: Path, rollout: Rollout, after: FileContents, node_change: NodeEdit | None, ha_cf: HaCfChange | None
+) -> dict[str, ValidateConfigResult]:
+    """Validate the new files here and on the peers at the same time. Return the results by node."""
+    files = {node: _select_files(config_dir, after, node) for node in rollout.peers}
+    with ThreadPoolExecutor(1) as pool:
+        remote = pool.submit(rollout.validate_on_peers, files, node_change, ha_cf)
+        local = validate_files(config_dir, after, rollout.config_digest)
+    return {rollout.local_node: local, **remote.result()}
 
 
 def _make_conflict_error(head: StoredVersion) -> ControlError:

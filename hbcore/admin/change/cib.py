@@ -206,50 +206,49 @@ async def _commit_change(edit: CibEdit, digest: str) -> str:
 async def _build_change(edit: CibEdit) -> CibChange:
     """Apply an edit to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
     now = Observation.from_snapshot(await snapshot.capture())
-    state, operations, status = now.snapshot, now.operations, now.status
-    before, after = state.cib, copy.deepcopy(state.cib)
+    state = now.snapshot
+    status = now.status
+    before = state.cib
+    after = copy.deepcopy(before)
     draft = CibDraft(after, [node.name for node in status.nodes], [])
     group = edit(draft)
-    if not (diffs := dict(_diff_cibs(before, after))):
+    diffs = dict(_diff_cibs(before, after))
+    if not diffs:
         return CibChange(group, "", {}, "", (), draft.notes, {}, status.node)
     if is_isolated(state):
-        # A cluster property, such as no-quorum-policy or maintenance-mode, may be needed to recover.
-        if diffs.keys() != {(title := attributes.SettingScope().title)}:
-            raise ControlError("pcmk-refused-isolated", node=status.node)
-        text = coded("pcmk-change-isolated", node=status.node)
-        draft.notes.append(ConfigFinding(severity="warning", code="pcmk-change-isolated", text=text, location=title))
+        draft.notes.append(_check_isolated_change(diffs.keys(), status.node))
+
     running = {get_resource_id(item) for entry in status.groups for item in entry.resources if item.node}
     to_stop = _find_resources_to_stop(before, after, running)
     with tools.private_temp_dir() as temp_dir:
-        old_path, new_path = temp_dir / "before.xml", temp_dir / "after.xml"
-        for path, cib in ((old_path, before), (new_path, after)):
-            path.write_text(ElementTree.tostring(cib, encoding="unicode"))
+        old_path = temp_dir / "before.xml"
+        new_path = temp_dir / "after.xml"
+        old_path.write_text(ElementTree.tostring(before, encoding="unicode"))
+        new_path.write_text(ElementTree.tostring(after, encoding="unicode"))
         (actions, patch), old_problems, new_problems = await asyncio.gather(
             planner.simulate_change(old_path, new_path, status), _run_crm_verify(old_path), _run_crm_verify(new_path)
         )
+        interrupted: list[Element] = []
         if to_stop.keys() & _list_downgraded_clones(before, after):
-            interrupted, (actions, new_problems) = (
-                list[Element](),
-                await _simulate_restart(before, after, to_stop, temp_dir),
-            )
+            actions, new_problems = await _simulate_restart(before, after, to_stop, temp_dir)
         else:
             interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
         new_state = replace(state, cib=after, mon=await _predict_options(state, after, new_path))
-        rejected = not await planner.try_patch(patch, old_path)
+        is_rejected = not await planner.try_patch(patch, old_path)
+
     findings = [*draft.notes, *_check_changed_resources(before, after, group)]
-    for text in [item for item in new_problems if item not in old_problems] or ["-"] * rejected:
-        text = coded("pcmk-schema-violation", reason=text) if rejected else text
-        findings.append(
-            ConfigFinding(severity="error" if rejected else "warning", code="pcmk-verify", text=text, location=group)
-        )
+    added_problems = [item for item in new_problems if item not in old_problems]
+    findings += _report_verification(added_problems, group, is_rejected=is_rejected)
     blocker = find_cluster_blocker(new_state)
     is_relevant = blocker is not None and (bool(group) or blocker != find_cluster_blocker(state))
     if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
         findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=group))
+
     group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
     effects = [*planner.actions_to_effects(actions, group_by_resource)]
     effects += [item for item in planner.actions_to_effects(interrupted, group_by_resource) if item not in effects]
-    effects = add_measured_downtime(effects, extract_events(state, operations), status, is_node_loss=False)
+    effects = add_measured_downtime(effects, extract_events(state, now.operations), status, is_node_loss=False)
+
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
     redacted = mask_cib_secrets(diffs, before, after)
     old_addresses = _collect_addresses(before)
@@ -258,6 +257,26 @@ async def _build_change(edit: CibEdit) -> CibChange:
     record = UndoRecord(changes, undo.compute_config_digest(before), undo.compute_config_digest(after))
     undo_id = encode_record(record, CONFIG_PREFIX)
     return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id)
+
+
+def _check_isolated_change(changed_sections: Set[str], node: str) -> ConfigFinding:
+    """Return the warning for a change on an isolated node, or raise ControlError if it is not permitted there.
+
+    Only cluster properties may change, because one such as no-quorum-policy may be needed to recover.
+    """
+    title = attributes.SettingScope().title
+    if changed_sections != {title}:
+        raise ControlError("pcmk-refused-isolated", node=node)
+    text = coded("pcmk-change-isolated", node=node)
+    return ConfigFinding(severity="warning", code="pcmk-change-isolated", text=text, location=title)
+
+
+def _report_verification(problems: Sequence[str], group: str, *, is_rejected: bool) -> list[ConfigFinding]:
+    """Return the problems from crm_verify as warnings or, if Pacemaker rejects the change, as at least one error."""
+    if not is_rejected:
+        return [ConfigFinding(severity="warning", code="pcmk-verify", text=text, location=group) for text in problems]
+    texts = [coded("pcmk-schema-violation", reason=problem) for problem in problems or ["-"]]
+    return [ConfigFinding(severity="error", code="pcmk-verify", text=text, location=group) for text in texts]
 
 
 async def _predict_options(state: PacemakerSnapshot, after: Element, path: Path) -> Element:

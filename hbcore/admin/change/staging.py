@@ -33,7 +33,7 @@ from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECRETS_DIR, Problem, Severity, is_shared_secret
+from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
 
 STAGING_PREFIX = ".hbcore-"
@@ -116,62 +116,69 @@ def validate_files(
     committed = snapshot.committed
     on_disk = snapshot.files
     current = run_preflight(config_dir, node, committed=select_shared(committed.files) if committed.is_stored else None)
-    existing_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
+    known_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
     if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited
-        existing_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
+        known_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
+
     secrets = shared_secrets.select_missing(config_dir, files, "")
     staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
     with stage_files(config_dir, staged) as staging_dir:
         result = run_preflight(staging_dir, node)
-        agent_problems: tuple[Problem, ...] = ()
+        problems = list(result.problems)
         if result.config is not None:
-            existing_resources = (
-                [item for group in current.config.groups for item in group.resources] if current.config else []
+            problems += _check_additions(
+                current.config, result.config, config_dir, staging_dir, send_pings=bool(running_digest)
             )
-            agent_problems = validate_ocf_resources(result.config, staging_dir, existing_resources)
-            agent_problems += drbd.find_problems(result.config, config_dir, get_local_node_name(), current.config)
-            old_targets = {target.to for target in current.config.alerts} if current.config else set()
-            new_targets = result.config.list_alert_targets(get_local_node_name())
-            if targets := [target for target in new_targets if target.to not in old_targets]:
-                from hbcore.alerts.delivery import check_alert_targets  # slow to load
-
-                agent_problems += check_alert_targets(targets, staging_dir)
-            old_pings = current.config.pings if current.config else ()
-            if running_digest and (pings := [ping for ping in result.config.pings if ping not in old_pings]):
-                from hbcore.admin.check.ping import find_silent_targets
-
-                agent_problems += find_silent_targets(result.config, pings)
-    problems = [_restore_paths(item, staging_dir, config_dir) for item in (*result.problems, *agent_problems)]
-    findings = [
-        problem_to_api(item)
-        for item in problems
-        if result.config is None or _is_caused_by_change(item, current.problems, existing_problems)
-    ]
+    problems = [_restore_paths(item, staging_dir, config_dir) for item in problems]
+    if result.config is not None:
+        problems = [item for item in problems if _is_caused_by_change(item, current.problems, known_problems)]
+    findings = [problem_to_api(item) for item in problems]
     if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
-        findings.append(
-            ConfigFinding(
-                severity="warning",
-                code="config-edits-pending",
-                text=coded("config-edits-pending"),
-                location=str(config_dir),
-            )
-        )
-    config_digest = f"{result.config.digest():08x}" if result.config else ""
-    old_ha_cf, new_ha_cf = on_disk["ha.cf"] or b"", files.get("ha.cf", on_disk["ha.cf"]) or b""
-    subnets: dict[str, list[str]] = {}
-    for subnet, device in list_connected_subnets(PROC) if "ha.cf" in files else ():
-        if not subnet.is_link_local:  # every interface has this subnet
-            subnets.setdefault(device, []).append(str(subnet))
+        code = "config-edits-pending"
+        findings.append(ConfigFinding(severity="warning", code=code, text=coded(code), location=str(config_dir)))
+
+    old_ha_cf = on_disk["ha.cf"] or b""
+    new_ha_cf = files.get("ha.cf", old_ha_cf) or b""
     return ValidateConfigResult(
         findings=findings,
-        config_digest=config_digest,
+        config_digest=f"{result.config.digest():08x}" if result.config else "",
         base=compute_shared_digest(on_disk),
         version=VersionRef(number=committed.number, digest=committed.ref.digest),
         ha_cf_base=ha_cf_change.compute_digest(old_ha_cf),
         ha_cf_diff=format_config_diff(old_ha_cf, new_ha_cf, "", "")[2:],
         settings=build_local_settings(result.config) if result.config else None,
-        subnets=subnets,
+        subnets=_collect_subnets() if "ha.cf" in files else {},
     )
+
+
+def _check_additions(
+    old: ClusterConfig | None, new: ClusterConfig, config_dir: Path, staging_dir: Path, *, send_pings: bool
+) -> list[Problem]:
+    """Check the resources, alert targets and ping nodes that a change adds. `old` is None if it is invalid."""
+    node = get_local_node_name()
+    old_resources = [item for group in old.groups for item in group.resources] if old else []
+    problems = list(validate_ocf_resources(new, staging_dir, old_resources))
+    problems += drbd.find_problems(new, config_dir, node, old)
+    old_targets = {target.to for target in old.alerts} if old else set()
+    if targets := [target for target in new.list_alert_targets(node) if target.to not in old_targets]:
+        from hbcore.alerts.delivery import check_alert_targets  # slow to load
+
+        problems += check_alert_targets(targets, staging_dir)
+    old_pings = old.pings if old else ()
+    if send_pings and (pings := [ping for ping in new.pings if ping not in old_pings]):
+        from hbcore.admin.check.ping import find_silent_targets
+
+        problems += find_silent_targets(new, pings)
+    return problems
+
+
+def _collect_subnets() -> dict[str, list[str]]:
+    """Return this host's directly connected subnets, by interface."""
+    subnets: dict[str, list[str]] = {}
+    for subnet, device in list_connected_subnets(PROC):
+        if not subnet.is_link_local:  # every interface has this subnet
+            subnets.setdefault(device, []).append(str(subnet))
+    return subnets
 
 
 def _is_caused_by_change(problem: Problem, earlier: Sequence[Problem], known: Set[tuple[str, object]]) -> bool:

@@ -91,6 +91,26 @@ class PreflightResult(Struct, frozen=True):
     draft: ClusterConfig | None
 
 
+class _PreflightOptions(Struct, frozen=True):
+    """The arguments of `run_preflight`, with their defaults filled in."""
+
+    config_dir: Path
+    node: str
+    check_host: bool
+    joining: bool
+    state_dir: Path | None
+    proc: Path
+    committed: Mapping[str, bytes | None]
+
+    def is_on_node(self, config: ClusterConfig) -> bool:
+        """True if this host is to be checked, and is one of the nodes."""
+        return self.check_host and self.node in config.nodes
+
+    def select_local_duties(self, config: ClusterConfig) -> ClusterConfig:
+        """Return the part of the configuration that this host must be able to run."""
+        return strip_server_duties(config) if self.check_host and self.node in config.witnesses else config
+
+
 def run_preflight(
     config_dir: Path,
     node: str | None = None,
@@ -118,64 +138,93 @@ def run_preflight(
         committed: The shared files to check instead of those in the directory.
     """
     loaded = load_config(config_dir, node, committed)
-    names = loaded.draft.display_names if loaded.draft else {}
+    config = loaded.config
+    draft = loaded.draft
+    names = draft.display_names if draft else {}
     problems = [replace(p, args=tuple(name_groups(p.code, p.args, names).items())) for p in loaded.problems]
-    scripts: dict[str, Path] = {}
-    config, draft = loaded.config, loaded.draft
-    local_node = (node or os.uname().nodename).lower()
-    if draft is not None:  # report as much as possible in one run, even after an error
-        local_config = strip_server_duties(draft) if check_host and local_node in draft.witnesses else draft
-        scripts, agent_problems = _check_agents(local_config, config_dir, check_host, committed or {})
-        agent_problems += _check_respawn_programs(draft) if check_host else ()
-        has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
-        has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in agent_problems)
-        is_tolerated = has_run and not has_unsafe_probe and not _would_block_failover(local_config, scripts)
-        problems += _downgrade_errors(agent_problems) if is_tolerated else agent_problems
-        if check_host and local_node in draft.nodes:
-            problems += (
-                *_check_network(local_config, proc),
-                *mounts.find_problems(local_config),
-                *secrets.check_credential(draft, config_dir, local_node),
-                *fence_agents.find_problems(local_config),
-                *secrets.find_unusable_files(draft, config_dir, local_node),
-            )
-            if any(group.all_checks or group.hooks for group in local_config.groups):
-                from hbcore.admin.check import commands  # pulse keeps whatever is imported here
+    if draft is None:
+        return PreflightResult(None, loaded.keys, {}, tuple(sorted(problems, key=location_sort_key)), None)
 
-                found = commands.find_problems(local_config, config_dir, proc)
-                problems += _downgrade_errors(found) if joining else found
-                if config is not None and not has_errors(problems):
-                    problems += commands.find_unknown_users(local_config)
+    # The draft is checked even after an error, to report as much as possible in one run.
+    local_node = (node or os.uname().nodename).lower()
+    options = _PreflightOptions(config_dir, local_node, check_host, joining, state_dir, proc, committed or {})
+    scripts, program_problems = _check_programs(draft, config, options)
+    problems += program_problems
+    if options.is_on_node(draft):
+        _add_host_problems(problems, draft, options, is_valid=config is not None)
     if config is not None:
-        local_ips = list_local_addresses(proc) if check_host and local_node in config.nodes else ()
-        problems += (
-            *_check_settings(config),
-            *secrets.find_exposed_secrets(config, config_dir),
-            *unicast.find_problems(config, local_node, local_ips),
-        )
-        if check_host and local_node in config.nodes:
-            problems += _check_realtime(config)
-        elif check_host:
-            findings = ProblemReport("ha.cf")
-            findings.note(0, "host-not-a-node", node=local_node)
-            problems += findings.finish()
-        if check_host and not has_errors(problems):
-            problems += _check_respawn_users(config)
-        if check_host and local_node in config.nodes and not has_errors(problems):
-            problems += (
-                *_check_static_addresses(config, proc),
-                *_check_loopback_vips(config, proc),
-                *_check_required_guard(local_config),
-            )
-    config = None if has_errors(problems) else config
-    if draft is not None and draft.witnesses:  # these refuse a change, but stopping the node would protect nothing
-        found = secrets.find_witness_leaks(secrets.read_files(config_dir) | dict(committed or {}))
-        problems += _downgrade_errors(found) if joining else found
-    if draft is not None and any(group.is_director for group in draft.groups):
+        _add_valid_config_problems(problems, config, options)
+    if has_errors(problems):
+        config = None
+
+    if draft.witnesses:  # these refuse a change, but stopping the node would protect nothing
+        leaks = secrets.find_witness_leaks(secrets.read_files(config_dir) | dict(options.committed))
+        problems += _downgrade_errors(leaks) if joining else leaks
+    if any(group.is_director for group in draft.groups):
         from hbcore.admin.check import lvs  # imports libraries that only load balancers need
 
         problems += lvs.find_problems(draft, config_dir)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
+
+
+def _check_programs(
+    draft: ClusterConfig, config: ClusterConfig | None, options: _PreflightOptions
+) -> tuple[dict[str, Path], Sequence[Problem]]:
+    """Check the agents and `respawn` programs. Return the agents' paths by resource kind, and the problems."""
+    local_config = options.select_local_duties(draft)
+    scripts, problems = _check_agents(local_config, options.config_dir, options.check_host, options.committed)
+    if options.check_host:
+        problems += _check_respawn_programs(draft)
+    if not options.joining or options.state_dir is None or config is None:
+        return scripts, problems
+    has_run = has_run_config(options.state_dir, config)
+    has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in problems)
+    if has_run and not has_unsafe_probe and not _would_block_failover(local_config, scripts):
+        return scripts, _downgrade_errors(problems)
+    return scripts, problems
+
+
+def _add_host_problems(
+    problems: list[Problem], draft: ClusterConfig, options: _PreflightOptions, *, is_valid: bool
+) -> None:
+    """Check this node's network, mounts, secrets, fence agents, health checks and hooks."""
+    local_config = options.select_local_duties(draft)
+    problems += _check_network(local_config, options.proc)
+    problems += mounts.find_problems(local_config)
+    problems += secrets.check_credential(draft, options.config_dir, options.node)
+    problems += fence_agents.find_problems(local_config)
+    problems += secrets.find_unusable_files(draft, options.config_dir, options.node)
+    if not any(group.all_checks or group.hooks for group in local_config.groups):
+        return
+    from hbcore.admin.check import commands  # pulse keeps whatever is imported here
+
+    found = commands.find_problems(local_config, options.config_dir, options.proc)
+    problems += _downgrade_errors(found) if options.joining else found
+    if is_valid and not has_errors(problems):
+        problems += commands.find_unknown_users(local_config)
+
+
+def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, options: _PreflightOptions) -> None:
+    """Run the checks that need a valid configuration. Those that may open sockets are skipped after an error."""
+    is_on_node = options.is_on_node(config)
+    local_ips = list_local_addresses(options.proc) if is_on_node else ()
+    problems += _check_settings(config)
+    problems += secrets.find_exposed_secrets(config, options.config_dir)
+    problems += unicast.find_problems(config, options.node, local_ips)
+    if not options.check_host:
+        return
+    if is_on_node:
+        problems += _check_realtime(config)
+    else:
+        findings = ProblemReport("ha.cf")
+        findings.note(0, "host-not-a-node", node=options.node)
+        problems += findings.finish()
+    if not has_errors(problems):
+        problems += _check_respawn_users(config)
+    if is_on_node and not has_errors(problems):
+        problems += _check_static_addresses(config, options.proc)
+        problems += _check_loopback_vips(config, options.proc)
+        problems += _check_required_guard(options.select_local_duties(config))
 
 
 def _would_block_failover(config: ClusterConfig, installed: Container[str]) -> bool:
@@ -251,62 +300,56 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
     timers and which groups are exclusive.
     """
     ha_cf = ProblemReport("ha.cf")
-    if not config.pings:
-        ha_cf.warning(0, "no-ping-node")
-    if len(interfaces := {link.device for link in config.links}) == 1:
-        ha_cf.note(
-            0, "single-link-multi-node" if config.uses_majority else "single-link", device=next(iter(interfaces))
-        )
-    deadtime_ns = config.timing.deadtime_ns
-    if deadtime_ns >= SLOW_DEADTIME_NS and "deadtime" not in (c.option for c in config.applied_defaults):
-        ha_cf.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), default=format_time(STANDARD.deadtime_ns))
-    if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
-        summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
-        ha_cf.note(0, "profile-defaults", profile=config.applied_defaults[0].profile, settings=summary)
-    if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
-        ha_cf.warning(0, "log-directory-missing", path=config.logfile, directory=os.path.dirname(config.logfile))
+    _check_ha_cf_settings(config, ha_cf)
     haresources = ProblemReport("haresources")
     for group in config.groups:
-        reason = format_message(group.exclusive_reason, source=group.exclusive_source)
-        exclusivity = format_exclusivity(group.exclusive)
-        if group.exclusive_reason == "weight-unknown-agent":
-            haresources.note(
-                group.location.line,
-                "group-exclusivity-assumed",
-                group=group.display_name,
-                exclusivity=exclusivity,
-                reason=reason,
-            )
-        else:
-            haresources.note(
-                group.location.line,
-                "group-exclusivity",
-                group=group.display_name,
-                exclusivity=exclusivity,
-                reason=reason,
-            )
-        if group.stale_data is StaleData.ALLOW:
-            haresources.warning(group.location.line, "drbd-stale-allowed", group=group.display_name)
-        if nodes := config.list_unfenced_replicas(group):
-            haresources.warning(
-                group.location.line, "drbd-no-power-fencing", group=group.display_name, nodes=", ".join(nodes)
-            )
-        elif config.presumes_stop(group):
-            lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
-            delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
-            haresources.note(
-                group.location.line,
-                "unfenced-delay",
-                group=group.display_name,
-                delay=delay,
-                allowance=format_time(allowance_ns),
-            )
-        if group.guard is GuardMode.OFF and group.can_be_gated:
-            haresources.warning(group.location.line, "guard-off", group=group.display_name)
+        _check_group_protection(config, group, haresources)
     yaml = ProblemReport("hbcore.yaml")
-    for node in config.nodes_without_fencing if config.fencing else ():
-        yaml.warning(config.fencing[0].location.line, "node-not-fenced", node=node)
+    if config.fencing:
+        for node in config.nodes_without_fencing:
+            yaml.warning(config.fencing[0].location.line, "node-not-fenced", node=node)
     return [*ha_cf.finish(), *haresources.finish(), *yaml.finish()]
+
+
+def _check_ha_cf_settings(config: ClusterConfig, findings: ProblemReport) -> None:
+    if not config.pings:
+        findings.warning(0, "no-ping-node")
+    interfaces = {link.device for link in config.links}
+    if len(interfaces) == 1:
+        findings.note(0, "single-link-multi-node" if config.uses_majority else "single-link", device=interfaces.pop())
+    deadtime_ns = config.timing.deadtime_ns
+    if deadtime_ns >= SLOW_DEADTIME_NS and "deadtime" not in (c.option for c in config.applied_defaults):
+        findings.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), default=format_time(STANDARD.deadtime_ns))
+    if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
+        summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
+        findings.note(0, "profile-defaults", profile=config.applied_defaults[0].profile, settings=summary)
+    if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
+        findings.warning(0, "log-directory-missing", path=config.logfile, directory=os.path.dirname(config.logfile))
+
+
+def _check_group_protection(config: ClusterConfig, group: GroupDef, findings: ProblemReport) -> None:
+    """Note whether the group is exclusive, and report the failures in which it could run twice or lose data."""
+    line = group.location.line
+    name = group.display_name
+    is_assumed = group.exclusive_reason == "weight-unknown-agent"
+    findings.note(
+        line,
+        "group-exclusivity-assumed" if is_assumed else "group-exclusivity",
+        group=name,
+        exclusivity=format_exclusivity(group.exclusive),
+        reason=format_message(group.exclusive_reason, source=group.exclusive_source),
+    )
+    if group.stale_data is StaleData.ALLOW:
+        findings.warning(line, "drbd-stale-allowed", group=name)
+    if nodes := config.list_unfenced_replicas(group):
+        findings.warning(line, "drbd-no-power-fencing", group=name, nodes=", ".join(nodes))
+    elif config.presumes_stop(group):
+        lease = compute_lease_timing(config.timing)
+        allowance_ns = config.timing.stop_allowance_ns
+        delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
+        findings.note(line, "unfenced-delay", group=name, delay=delay, allowance=format_time(allowance_ns))
+    if group.guard is GuardMode.OFF and group.can_be_gated:
+        findings.warning(line, "guard-off", group=name)
 
 
 def _check_agents(
@@ -448,66 +491,79 @@ def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
 def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
     devices = list_interfaces(proc)
     subnets = list_connected_subnets(proc)
-    ha_cf, haresources = ProblemReport("ha.cf"), ProblemReport("haresources")
-    for link in config.links:
-        if not link.is_network:
-            _check_serial_link(link, ha_cf)
-        elif link.device not in devices:
-            suggestion = _suggest_interface(link.device, config, devices, subnets)
-            _report_missing_interface(link.device, suggestion, devices, "device-missing", link.location.line, ha_cf)
-        elif master := find_master(link.device):
-            ha_cf.warning(link.location.line, "device-is-member-port", device=link.device, master=master)
-    for link in config.links:
-        if (
-            link.is_unicast
-            and not _is_target_on_link(link, subnets)
-            and link.device not in find_route_interfaces(link.target, proc)
-        ):
-            ha_cf.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
+    ha_cf = ProblemReport("ha.cf")
+    _check_links(config, devices, subnets, proc, ha_cf)
     local_ips = list_local_addresses(proc)
-    for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping)):
+    ping_ips = (ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping))
+    for ip in dict.fromkeys(ping_ips):
         if ip in local_ips:
             ha_cf.error(0, "ping-is-local", value=ip)
+    haresources = ProblemReport("haresources")
     for group in config.groups:
-        unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches
-        for address in group.addresses:
-            device = address.device or find_subnet_interface(address.ip, subnets)
-            if device is None or device not in devices:
-                unplaced_ips.setdefault(device, []).append(address.ip)
-            elif master := find_master(device):
-                haresources.warning(group.location.line, "device-is-member-port", device=device, master=master)
-            elif interface_subnet := _find_narrower_subnet(address, device, subnets):
-                haresources.warning(
-                    group.location.line,
-                    "vip-prefix-too-short",
-                    ip=address.ip,
-                    mask=address.prefix,
-                    device=device,
-                    subnet=interface_subnet,
-                    subnet_prefix=interface_subnet.prefixlen,
-                )
-            elif ":" in address.ip:
-                if not is_ipv6_enabled(device, proc):
-                    haresources.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
-            elif ignore_mode := _get_silencing_arp_ignore(device, read_arp_ignore(device, proc)):
-                haresources.warning(group.location.line, "arp-ignore", ip=address.ip, device=device, value=ignore_mode)
-            elif has_proxy_arp_pvlan(device, proc):
-                haresources.warning(group.location.line, "arp-proxy", ip=address.ip, device=device)
-        for device, ips in unplaced_ips.items():
-            if device is None:
-                haresources.warning(group.location.line, "vip-no-subnet", ip=abbreviate_names(ips))
-            else:
-                suggestion = _suggest_interface(device, config, devices, subnets)
-                _report_missing_interface(
-                    device,
-                    suggestion,
-                    devices,
-                    "vip-device-missing",
-                    group.location.line,
-                    haresources,
-                    ip=abbreviate_names(ips),
-                )
+        _check_group_addresses(config, group, devices, subnets, proc, haresources)
     return [*ha_cf.finish(), *haresources.finish()]
+
+
+def _check_links(
+    config: ClusterConfig, devices: Sequence[str], subnets: Subnets, proc: Path, findings: ProblemReport
+) -> None:
+    for link in config.links:
+        if not link.is_network:
+            _check_serial_link(link, findings)
+        elif link.device not in devices:
+            suggestion = _suggest_interface(link.device, config, devices, subnets)
+            _report_missing_interface(link.device, suggestion, devices, "device-missing", link.location.line, findings)
+        elif master := find_master(link.device):
+            findings.warning(link.location.line, "device-is-member-port", device=link.device, master=master)
+    for link in config.links:
+        needs_route = link.is_unicast and not _is_target_on_link(link, subnets)
+        if needs_route and link.device not in find_route_interfaces(link.target, proc):
+            findings.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
+
+
+def _check_group_addresses(
+    config: ClusterConfig, group: GroupDef, devices: Sequence[str], subnets: Subnets, proc: Path, findings: ProblemReport
+) -> None:
+    line = group.location.line
+    unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches
+    for address in group.addresses:
+        device = address.device or find_subnet_interface(address.ip, subnets)
+        if device is None or device not in devices:
+            unplaced_ips.setdefault(device, []).append(address.ip)
+        else:
+            _check_address_reachable(address, device, subnets, proc, line, findings)
+    for device, ips in unplaced_ips.items():
+        names = abbreviate_names(ips)
+        if device is None:
+            findings.warning(line, "vip-no-subnet", ip=names)
+        else:
+            suggestion = _suggest_interface(device, config, devices, subnets)
+            _report_missing_interface(device, suggestion, devices, "vip-device-missing", line, findings, ip=names)
+
+
+def _check_address_reachable(
+    address: Address, device: str, subnets: Subnets, proc: Path, line: int, findings: ProblemReport
+) -> None:
+    """Report the first setting that would keep clients from reaching a virtual IP address on an existing interface."""
+    if master := find_master(device):
+        findings.warning(line, "device-is-member-port", device=device, master=master)
+    elif subnet := _find_narrower_subnet(address, device, subnets):
+        findings.warning(
+            line,
+            "vip-prefix-too-short",
+            ip=address.ip,
+            mask=address.prefix,
+            device=device,
+            subnet=subnet,
+            subnet_prefix=subnet.prefixlen,
+        )
+    elif ":" in address.ip:
+        if not is_ipv6_enabled(device, proc):
+            findings.warning(line, "ipv6-off", ip=address.ip, device=device)
+    elif ignore_mode := _get_silencing_arp_ignore(device, read_arp_ignore(device, proc)):
+        findings.warning(line, "arp-ignore", ip=address.ip, device=device, value=ignore_mode)
+    elif has_proxy_arp_pvlan(device, proc):
+        findings.warning(line, "arp-proxy", ip=address.ip, device=device)
 
 
 def _suggest_interface(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:

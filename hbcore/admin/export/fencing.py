@@ -55,33 +55,43 @@ def _get_head_start_ns(config: ClusterConfig) -> int:
 
 def add_devices(conversion: Conversion) -> dict[str, str]:
     """Add the fence devices and their levels, and return the cluster properties that they need."""
-    config, topology = conversion.config, Element("fencing-topology")
+    config = conversion.config
     powers_on = any(device.reboot for device in config.fencing)
     protected = _choose_protected_node(config)
     head_start_ns = _get_head_start_ns(config)
     location = conversion.source.locate_key("timing", "fence_delay")
     if location.line and protected not in config.fenceable_nodes:
         conversion.note(location, "export-omitted", setting="fence_delay")
+    topology = Element("fencing-topology")
     for node in config.fenceable_nodes:
         devices = [device for device in config.fencing if device.node == node]
-        for index, batch in enumerate(batch_devices(devices), 1):
-            ids = []
-            for device in batch:
-                delay_ns = head_start_ns if node == protected and device is devices[0] else device.delay_ns
-                ids.append(_add_device(conversion, device, delay_ns))
-            if index > MAX_LEVELS:
-                conversion.error(batch[0].location, "export-fence-levels", node=node, limit=MAX_LEVELS)
-            if len(batch) > 1 and powers_on and not all(device.reboot for device in batch):
-                conversion.error(batch[0].location, "export-fence-batch-off", node=node)
-            if len(devices) > 1:
-                level = {"target": node, "index": str(index), "devices": ",".join(ids)}
-                SubElement(topology, "fencing-level", {"id": f"level-{node}-{index}", **level})
+        first_delay_ns = head_start_ns if node == protected else devices[0].delay_ns
+        _add_levels(conversion, topology, devices, first_delay_ns, powers_on=powers_on)
     if len(topology):
         conversion.configuration.append(topology)
     properties = {"stonith-action": "off"} if config.fencing and not powers_on else {}
     if any(device.is_storage_fence for device in config.fencing):
         properties["fence-reaction"] = "panic"  # like hbcored, reboot a node that is locked out, to free its addresses
     return properties
+
+
+def _add_levels(
+    conversion: Conversion, topology: Element, devices: Sequence[FenceDevice], first_delay_ns: int, *, powers_on: bool
+) -> None:
+    """Add one node's devices and, if it has several, their levels. The first device waits for `first_delay_ns`."""
+    node = devices[0].node
+    for index, batch in enumerate(batch_devices(devices), 1):
+        ids = []
+        for device in batch:
+            delay_ns = first_delay_ns if device is devices[0] else device.delay_ns
+            ids.append(_add_device(conversion, device, delay_ns))
+        if index > MAX_LEVELS:
+            conversion.error(batch[0].location, "export-fence-levels", node=node, limit=MAX_LEVELS)
+        if len(batch) > 1 and powers_on and not all(device.reboot for device in batch):
+            conversion.error(batch[0].location, "export-fence-batch-off", node=node)
+        if len(devices) > 1:
+            level = {"target": node, "index": str(index), "devices": ",".join(ids)}
+            SubElement(topology, "fencing-level", {"id": f"level-{node}-{index}", **level})
 
 
 def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> str:

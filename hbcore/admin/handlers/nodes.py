@@ -170,35 +170,54 @@ def _build_edit(request: NodeRequest, before: FileContents) -> NodeEdit:
     if isinstance(request, CancelNodeChange):
         return NodeEdit()
     nodes = _list_nodes(before)
-    add = drop = ""
-    if not isinstance(request, RemoveNode):
-        add = _parse_node_name(request.node if isinstance(request, AddNode) else request.new)
-    if not isinstance(request, AddNode):
-        drop = _find_member(request.node if isinstance(request, RemoveNode) else request.old, nodes)
-    if add in nodes:
-        if drop:
-            raise ControlError("node-already-member", node=add)
-        if isinstance(request, AddNode) and request.witness != (add in parse_draft(before).witnesses):
-            raise ControlError("node-other-role", node=add)
-        return NodeEdit()
-    if isinstance(request, ReplaceNode) and not drop:
-        raise ControlError("node-not-member", node=request.old, nodes=", ".join(nodes))
-    preferring_groups = [
-        group.name for group in haresources.parse(decode_file(before, "haresources"))[0] if group.node == drop
-    ]
-    if preferring_groups and not add:
-        name = preferring_groups[0]
-        raise ControlError("node-remove-preferred", node=drop, group=parse_draft(before).display_names.get(name, name))
-    ucast = () if isinstance(request, RemoveNode) else tuple(" ".join(pair) for pair in request.ucast)
     targets = {link.target for link in ha_cf.parse(decode_file(before, "ha.cf"))[0].links if link.is_unicast}
-    if add and targets and not ucast:
-        raise ControlError("node-ucast", node=add)
-    stale_targets: set[str] = set()
-    if drop and targets and not isinstance(request, AddNode):
-        stale_targets = targets.intersection(request.old_address or resolve_hostname(drop))
-        if not stale_targets:
-            raise ControlError("node-old-address", node=drop)
-    return NodeEdit(add, drop, ucast, tuple(sorted(stale_targets)))
+    if isinstance(request, RemoveNode):
+        old = _find_member(request.node, nodes)
+        if not old:
+            return NodeEdit()
+        _require_not_preferred(old, before)
+        return NodeEdit(remove=old, old_addresses=_find_old_addresses(request, old, targets))
+    if isinstance(request, AddNode):
+        new = _parse_node_name(request.node)
+        if new not in nodes:
+            return NodeEdit(new, ucast=_list_new_links(request, new, targets))
+        if request.witness != (new in parse_draft(before).witnesses):
+            raise ControlError("node-other-role", node=new)
+        return NodeEdit()
+    new = _parse_node_name(request.new)
+    old = _find_member(request.old, nodes)
+    if new in nodes:
+        if old:
+            raise ControlError("node-already-member", node=new)
+        return NodeEdit()
+    if not old:
+        raise ControlError("node-not-member", node=request.old, nodes=", ".join(nodes))
+    return NodeEdit(new, old, _list_new_links(request, new, targets), _find_old_addresses(request, old, targets))
+
+
+def _require_not_preferred(node: str, files: FileContents) -> None:
+    """Raise ControlError if a line of haresources begins with `node`."""
+    for group in haresources.parse(decode_file(files, "haresources"))[0]:
+        if group.node == node:
+            name = parse_draft(files).display_names.get(group.name, group.name)
+            raise ControlError("node-remove-preferred", node=node, group=name)
+
+
+def _list_new_links(request: AddNode | ReplaceNode, node: str, targets: set[str]) -> tuple[str, ...]:
+    """Return the new node's unicast links. It needs some if ha.cf has unicast `targets`."""
+    if targets and not request.ucast:
+        raise ControlError("node-ucast", node=node)
+    return tuple(" ".join(pair) for pair in request.ucast)
+
+
+def _find_old_addresses(request: RemoveNode | ReplaceNode, node: str, targets: set[str]) -> tuple[str, ...]:
+    """Return those of ha.cf's unicast `targets` that belong to the departing node."""
+    if not targets:
+        return ()
+    addresses = targets.intersection(request.old_address or resolve_hostname(node))
+    if not addresses:
+        raise ControlError("node-old-address", node=node)
+    return tuple(sorted(addresses))
 
 
 def _find_member(name: str, nodes: Sequence[str]) -> str:

@@ -310,39 +310,48 @@ def _plan_checks(
     weights: dict[CheckDef, int] = {}  # of the enabled checks
     for index, master in enumerate(best.instances):
         backups = [unit.instances[index] for unit in units[1:]]
-        ineffective: list[Tracker] = []
-        for tracker, check in _list_trackers(best, master):
-            obstacle = _find_obstacle(master, backups, [tracker]) if tracker.weight and not tracker.dropped else ""
-            if obstacle:
-                ineffective.append(tracker)
-                report.warning(
-                    tracker.location,
-                    obstacle,
-                    name=tracker.name,
-                    node=nodes[0],
-                    priority=compute_priority(master, [tracker]),
-                    other=max(map(compute_priority, backups)),
-                )
-            elif not tracker.dropped:
+        trackers = list(_list_trackers(best, master))
+        weighted = [tracker for tracker, _ in trackers if tracker.weight and not tracker.dropped]
+        ineffective = _report_ineffective_trackers(nodes[0], master, backups, weighted, report)
+        for tracker, check in trackers:
+            if not tracker.dropped and tracker not in ineffective:
                 weights.setdefault(check, tracker.weight)
             if check not in checks or not checks[check].enabled:
                 checks[check] = PlannedCheck(check, check in weights, not tracker.dropped, tracker.location)
-        if ineffective and not _find_obstacle(master, backups, ineffective):
-            names = ", ".join(tracker.name for tracker in ineffective)
-            report.error(ineffective[0].location, "import-weights-combined", names=names)
-        for _, check in _list_trackers(best, master):
+        for _, check in trackers:
             _report_weight_differences(nodes, [master, *backups], check, report, enabled=check in weights)
-        weighted = [tracker for tracker, _ in _list_trackers(best, master) if tracker.weight and not tracker.dropped]
         if len(weighted) > 1 and any(backup.preempt for backup in backups):
             names = ", ".join(tracker.name for tracker in weighted)
             report.warning(weighted[0].location, "import-weights-several", names=names)
     for node, unit in zip(nodes[1:], units[1:], strict=True):
         _compare_checks(list(checks.values()), weights, nodes[0], node, unit, report)
+    return list(checks.values()), _choose_all_fail(best, weights, report)
+
+
+def _report_ineffective_trackers(
+    node: str, master: Instance, backups: Sequence[Instance], weighted: Sequence[Tracker], report: ImportReport
+) -> list[Tracker]:
+    """Report and return the weighted trackers whose failure alone does not make a backup take over from `node`."""
+    ineffective = []
+    for tracker in weighted:
+        if obstacle := _find_obstacle(master, backups, [tracker]):
+            ineffective.append(tracker)
+            priority = compute_priority(master, [tracker])
+            other = max(map(compute_priority, backups))
+            report.warning(tracker.location, obstacle, name=tracker.name, node=node, priority=priority, other=other)
+    if ineffective and not _find_obstacle(master, backups, ineffective):
+        names = ", ".join(tracker.name for tracker in ineffective)
+        report.error(ineffective[0].location, "import-weights-combined", names=names)
+    return ineffective
+
+
+def _choose_all_fail(unit: FailoverUnit, weights: Mapping[CheckDef, int], report: ImportReport) -> AllFail:
+    """Decide what happens if the checks fail on all nodes. In keepalived, only one without a weight stops the group."""
     # Scripts decide if there are any: an interface is rarely down on all nodes while they can still communicate.
     deciding = [weight for check, weight in weights.items() if check.kind is not CheckKind.LINK] or [*weights.values()]
     if any(deciding) and not all(deciding):
-        report.warning(best.location, "import-mixed-weights", name=best.name)
-    return list(checks.values()), AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
+        report.warning(unit.location, "import-mixed-weights", name=unit.name)
+    return AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
 
 
 def _report_stopped_scripts(groups: Sequence[PlannedGroup], report: ImportReport) -> None:
@@ -426,30 +435,34 @@ def _plan_links(matched: Sequence[UnitByNode], report: ImportReport) -> tuple[Pl
     """Return a heartbeat link for each interface on which VRRP runs, under the first node's name for it."""
     links: dict[str, PlannedLink] = {}
     for units in matched:
-        nodes = list(units)
         for instances in zip(*(unit.instances for unit in units.values()), strict=True):
-            first = instances[0]
-            for node, instance in zip(nodes, instances, strict=True):
-                if instance.interface != first.interface:
-                    report.warning(
-                        instance.location,
-                        "import-interface-differs",
-                        node=node,
-                        device=instance.interface,
-                        other=first.interface,
-                    )
-            known = (ip for instance in instances for ip in (instance.source_ip, *instance.unicast_peers) if ip)
-            ips = tuple(dict.fromkeys(known))
-            if ips and len(ips) != len(nodes):
-                code = "import-more-peers" if len(ips) > len(nodes) else "import-fewer-peers"
-                report.error(first.location, code, addresses=", ".join(ips), count=len(nodes))
-            elif not ips and not links:
-                report.note(first.location, "import-multicast", nodes=", ".join(nodes))
-            family_ips = ips or [address.ip for address in first.addresses[:1]]
-            link = PlannedLink(first.interface, ips, any(":" in ip for ip in family_ips))
+            link = _plan_link(list(units), instances, report)
+            if not link.addresses and not links:
+                report.note(instances[0].location, "import-multicast", nodes=", ".join(units))
             # One link per interface is enough. Unicast works wherever multicast does.
             links[link.device] = min(links.get(link.device, link), link, key=lambda x: (not x.addresses, x.is_ipv6))
     return tuple(links.values())
+
+
+def _plan_link(nodes: Sequence[str], instances: Sequence[Instance], report: ImportReport) -> PlannedLink:
+    """Return the link for one VRRP instance, given as each of the nodes defines it."""
+    first = instances[0]
+    for node, instance in zip(nodes, instances, strict=True):
+        if instance.interface != first.interface:
+            report.warning(
+                instance.location,
+                "import-interface-differs",
+                node=node,
+                device=instance.interface,
+                other=first.interface,
+            )
+    known = (ip for instance in instances for ip in (instance.source_ip, *instance.unicast_peers) if ip)
+    ips = tuple(dict.fromkeys(known))
+    if ips and len(ips) != len(nodes):
+        code = "import-more-peers" if len(ips) > len(nodes) else "import-fewer-peers"
+        report.error(first.location, code, addresses=", ".join(ips), count=len(nodes))
+    family_ips = ips or [address.ip for address in first.addresses[:1]]
+    return PlannedLink(first.interface, ips, any(":" in ip for ip in family_ips))
 
 
 def _plan_deadtime(matched: Sequence[UnitByNode], groups: Sequence[PlannedGroup], report: ImportReport) -> int:

@@ -10,6 +10,7 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.doctor import rules
@@ -87,35 +88,52 @@ def check_unicast_targets(
             yield DoctorFinding(node, Severity.ERROR, "setup-no-ucast", "fix-setup-ucast", args)
 
 
+class _HeartbeatPath(Struct, frozen=True):
+    """One direction of a unicast link. `device` is the receiver's interface."""
+
+    sender: str
+    source_ip: str
+    receiver: str
+    target_ip: str
+    device: str
+    port: int
+
+
 def _probe_heartbeats(hosts: Sequence[Host], config: ClusterConfig) -> Iterator[DoctorFinding]:
     """Yield an error for each unicast link on which datagrams do not arrive.
 
     Nothing is sent to a running hbcored, which would report the sender as an unauthenticated host.
     """
-    ports = {link.target: link.port for link in config.links if link.media is Media.UCAST}
-    ends = [(host, subnet) for host in hosts for subnet in host.survey.subnets if subnet.ip in ports]
-    paths = [
-        (sender.node, source.ip, receiver.node, target)
-        for sender, source in ends
-        for receiver, target in ends
-        if sender is not receiver and source.network == target.network and not receiver.survey.daemon_running
-    ]
-    for port in sorted({ports[target.ip] for *_, target in paths}):
-        token, selected = secrets.token_hex(8), [path for path in paths if ports[path[3].ip] == port]
+    all_paths = _list_heartbeat_paths(hosts, config)
+    for port in sorted({path.port for path in all_paths}):
+        paths = [path for path in all_paths if path.port == port]
+        token = secrets.token_hex(8)
         requests = {
             host.node: ProbeHeartbeats(
                 token=token,
                 port=port,
-                targets=[target.ip for sender, _, _, target in selected if sender == host.node],
-                sources=[source for _, source, receiver, _ in selected if receiver == host.node],
+                targets=[path.target_ip for path in paths if path.sender == host.node],
+                sources=[path.source_ip for path in paths if path.receiver == host.node],
             )
             for host in hosts
         }
         heard = dict(zip(requests, _exchange_datagrams(hosts, requests), strict=True))
-        for sender, source, receiver, target in selected:
-            if source not in heard[receiver]:
-                args = {"other": sender, "ip": source, "port": port, "device": target.device}
-                yield DoctorFinding(receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args)
+        for path in paths:
+            if path.source_ip in heard[path.receiver]:
+                continue
+            args = {"other": path.sender, "ip": path.source_ip, "port": port, "device": path.device}
+            yield DoctorFinding(path.receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args)
+
+
+def _list_heartbeat_paths(hosts: Sequence[Host], config: ClusterConfig) -> list[_HeartbeatPath]:
+    ports = {link.target: link.port for link in config.links if link.media is Media.UCAST}
+    ends = [(host, subnet) for host in hosts for subnet in host.survey.subnets if subnet.ip in ports]
+    return [
+        _HeartbeatPath(sender.node, source.ip, receiver.node, target.ip, target.device, ports[target.ip])
+        for sender, source in ends
+        for receiver, target in ends
+        if sender is not receiver and source.network == target.network and not receiver.survey.daemon_running
+    ]
 
 
 def _exchange_datagrams(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[list[str]]:
