@@ -312,58 +312,63 @@ class ResourceRunner:
         self, agent: ResolvedAgent | MissingAgent, resource: Resource, operation: str, timeout_ns: int
     ) -> tuple[OperationResult, ScriptResult | None]:
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
+        # Without its agent or its password, nothing proves that the service is stopped.
+        unavailable_outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
+        timeout_s = timeout_ns / 1e9
         if hung := self._poll_hung(_get_service_key(resource)):
             args = {"resource": resource.name, "operation": operation, "previous_operation": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
         if isinstance(agent, MissingAgent):
-            # A missing agent does not prove that the service is stopped.
-            outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
-            return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
+            args = {"kind": resource.kind, "path": agent.path or "-"}
+            return (unavailable_outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
-            return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
+            return await self._run_director(agent.path, operation, timeout_s), None
         if agent.kind is AgentClass.SOURCE_ADDRESS and self._run_source_address is not None:
-            return await self._run_source_address(resource, operation, timeout_ns / 1e9), None
+            return await self._run_source_address(resource, operation, timeout_s), None
         if agent.kind is AgentClass.DRBD:
             if self.run_drbd is None:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
-            return await self.run_drbd(resource.drbd_resource, operation, timeout_ns / 1e9), None
+            return await self.run_drbd(resource.drbd_resource, operation, timeout_s), None
         if agent.kind is AgentClass.SYSTEMD:
-            return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
+            return await self._get_systemd().run(agent.name, operation, timeout_s), None
         if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
             await self._run_agent(agent, resource, "stop", timeout_ns)
         if self._secrets is not None:
             try:
-                arguments = self._secrets.resolve(agent.args, resource.secrets)
-            except OSError as error:  # without its password, the agent might report a running service as stopped
-                outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
+                agent = replace(agent, args=self._secrets.resolve(agent.args, resource.secrets))
+            except OSError as error:
                 args = {"path": str(error.filename), "reason": error.strerror or ""}
-                return (outcome, "secret-file-unusable", args), None
-            agent = replace(agent, args=arguments)
-        run = prepare_run(agent, resource, operation, timeout_ns, self._environment, self.scratch_dir, self._paths)
-        if operation == "status":
-            self._status_runs[_get_service_key(resource)] = run
-        try:
-            result = await run.execute(
-                timeout_ns,
-                output.build_path(self._output_dir, resource.name),
-                self.pid_dir,
-                (operation, *_get_service_key(resource)),
-            )
-        finally:
-            self._status_runs.pop(_get_service_key(resource), None)
-        if result.hung is not None:
-            self._hung.setdefault(_get_service_key(resource), []).append(result.hung)
-        details = output.summarize_output(result.output)
-        if (
-            operation == "start"
-            and result.outcome is OperationOutcome.FAILED
-            and self._find_full_disks
-            and (full_disks := await self._find_full_disks())
-        ):
-            hint = self._format_message("no-disk-space", paths=", ".join(full_disks))
-            details = self._format_message("hint-and-output", hint=hint, output=details) if details else hint
+                return (unavailable_outcome, "secret-file-unusable", args), None
+        result = await self._execute_script(agent, resource, operation, timeout_ns)
+        details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result
+
+    async def _execute_script(
+        self, agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int
+    ) -> ScriptResult:
+        """Run an agent's script, keeping track of a status operation while it runs and of one that hangs."""
+        key = _get_service_key(resource)
+        run = prepare_run(agent, resource, operation, timeout_ns, self._environment, self.scratch_dir, self._paths)
+        if operation == "status":
+            self._status_runs[key] = run
+        try:
+            output_path = output.build_path(self._output_dir, resource.name)
+            result = await run.execute(timeout_ns, output_path, self.pid_dir, (operation, *key))
+        finally:
+            self._status_runs.pop(key, None)
+        if result.hung is not None:
+            self._hung.setdefault(key, []).append(result.hung)
+        return result
+
+    async def _summarize_script(self, result: ScriptResult, operation: str) -> str:
+        """Return the summary of a script's output. After a failed start, it begins with any full disks."""
+        details = output.summarize_output(result.output)
+        is_failed_start = operation == "start" and result.outcome is OperationOutcome.FAILED
+        if is_failed_start and self._find_full_disks and (full_disks := await self._find_full_disks()):
+            hint = self._format_message("no-disk-space", paths=", ".join(full_disks))
+            return self._format_message("hint-and-output", hint=hint, output=details) if details else hint
+        return details
 
     def _poll_hung(self, service: tuple[str, ...]) -> tuple[str, str] | None:
         """Return (operation, PIDs as text) for the service's oldest operation that is still hung, or None."""

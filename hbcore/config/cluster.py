@@ -103,51 +103,20 @@ def build_draft(
     nodes = tuple(n.word for n in parsed.ha_cf.nodes)
     _check_local_node(parsed, node, ha_report)
     nodes_valid = members.check_node_count(parsed.ha_cf.nodes, ha_report, has_errors=parsed.ha_cf_failed)
-    witnesses = members.resolve_witnesses(parsed.yaml.witnesses, nodes, yaml_report) if nodes_valid else ()
-    if nodes_valid:
-        members.check_voting(parsed.ha_cf.nodes, witnesses, parsed.ha_cf.links, len(parsed.groups), ha_report)
-    for device in parsed.yaml.fencing:
-        if nodes_valid and device.node not in nodes:
-            members.report_unknown_node(device.node, nodes, device.location.line, yaml_report)
+    witnesses = _check_members(parsed, nodes, ha_report, yaml_report) if nodes_valid else ()
     if len(nodes) == members.MIN_NODES and parsed.yaml.majority_line:
         yaml_report.warning(parsed.yaml.majority_line, "majority-of-two", nodes=" and ".join(nodes))
     _check_ping_nodes(parsed.ha_cf, ha_report)
-    timers, defaults = timing.resolve(
-        timing.TimingSource(parsed.ha_cf.times, ha_report),
-        timing.TimingSource(parsed.yaml.times, yaml_report),
-        parsed.yaml.profile,
-        parsed.yaml.profile_line,
-        *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
-    )
-    if parsed.ha_cf.auto_failback is None:
-        defaults = (*defaults, AppliedDefault("auto_failback", "on", "legacy", parsed.yaml.profile or "standard"))
-    # An incomplete node list would cause a follow-up error for every group.
-    if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
-        _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
-        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
-    _check_addresses(parsed, resources_report)
-    check_source_addresses(parsed.groups, resources_report)
-    _check_name_collisions(parsed.groups, resources_report)
-    if not parsed.groups and not parsed.haresources_failed:
-        resources_report.warning(0, "no-group")
+    timers, defaults = _resolve_defaults(parsed, ha_report, yaml_report)
+
+    _check_group_lines(parsed, nodes, witnesses, resources_report)
     options = _index_group_options(parsed, yaml_report)
-    preferences = [
-        members.build_preference_order(
-            g.node, options[g.name].prefer if nodes_valid and g.name in options else (), nodes, witnesses, yaml_report
-        )
-        for g in parsed.groups
-    ]
-    groups = tuple(
-        _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
-        for g, prefer in zip(parsed.groups, preferences, strict=True)
-    )
-    groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
-    _check_block_devices(parsed.groups, {group.name: group.display_name for group in groups}, resources_report)
-    _check_shared_services(parsed.groups, groups, resources_report)
-    groups = _apply_guard_modes(groups, parsed, options, yaml_report)
-    groups = apply_constraints(
-        groups, {name: group_options.constraint_entries for name, group_options in options.items()}, yaml_report
-    )
+    preferences = []
+    for line in parsed.groups:
+        prefer = options[line.name].prefer if nodes_valid and line.name in options else ()
+        preferences.append(members.build_preference_order(line.node, prefer, nodes, witnesses, yaml_report))
+    groups = _build_groups(parsed, preferences, options, resources_report, yaml_report, file_names)
+
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_errors:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
@@ -179,6 +148,70 @@ def build_draft(
         yaml_report.error(parsed.yaml.untrusted_arp_line, "arp-untrusted-unfenced", nodes=", ".join(unfenced))
     problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     return config, problems
+
+
+def _check_members(
+    parsed: ParsedFiles, nodes: tuple[str, ...], ha_report: ProblemReport, yaml_report: ProblemReport
+) -> tuple[str, ...]:
+    """Check the witnesses, the voting and the fenced nodes against a valid node list. Return the witnesses."""
+    witnesses = members.resolve_witnesses(parsed.yaml.witnesses, nodes, yaml_report)
+    members.check_voting(parsed.ha_cf.nodes, witnesses, parsed.ha_cf.links, len(parsed.groups), ha_report)
+    for device in parsed.yaml.fencing:
+        if device.node not in nodes:
+            members.report_unknown_node(device.node, nodes, device.location.line, yaml_report)
+    return witnesses
+
+
+def _resolve_defaults(
+    parsed: ParsedFiles, ha_report: ProblemReport, yaml_report: ProblemReport
+) -> tuple[Timing, tuple[AppliedDefault, ...]]:
+    """Return the timers, and the settings for which a default was used."""
+    timers, defaults = timing.resolve(
+        timing.TimingSource(parsed.ha_cf.times, ha_report),
+        timing.TimingSource(parsed.yaml.times, yaml_report),
+        parsed.yaml.profile,
+        parsed.yaml.profile_line,
+        *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
+    )
+    if parsed.ha_cf.auto_failback is None:
+        defaults = (*defaults, AppliedDefault("auto_failback", "on", "legacy", parsed.yaml.profile or "standard"))
+    return timers, defaults
+
+
+def _check_group_lines(
+    parsed: ParsedFiles, nodes: tuple[str, ...], witnesses: tuple[str, ...], report: ProblemReport
+) -> None:
+    """Check the nodes, addresses and names in haresources."""
+    # An incomplete node list would cause a follow-up error for every group.
+    if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
+        _check_group_nodes(parsed.groups, nodes, witnesses, report)
+        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], report)
+    _check_addresses(parsed, report)
+    check_source_addresses(parsed.groups, report)
+    _check_name_collisions(parsed.groups, report)
+    if not parsed.groups and not parsed.haresources_failed:
+        report.warning(0, "no-group")
+
+
+def _build_groups(
+    parsed: ParsedFiles,
+    preferences: Sequence[tuple[str, ...]],
+    options: dict[str, GroupOptions],
+    resources_report: ProblemReport,
+    yaml_report: ProblemReport,
+    file_names: tuple[str, str, str],
+) -> tuple[GroupDef, ...]:
+    """Combine each line of haresources with its node order and options, and check the groups against each other."""
+    groups = tuple(
+        _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
+        for g, prefer in zip(parsed.groups, preferences, strict=True)
+    )
+    groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
+    _check_block_devices(parsed.groups, {group.name: group.display_name for group in groups}, resources_report)
+    _check_shared_services(parsed.groups, groups, resources_report)
+    groups = _apply_guard_modes(groups, parsed, options, yaml_report)
+    constraints = {name: group_options.constraint_entries for name, group_options in options.items()}
+    return apply_constraints(groups, constraints, yaml_report)
 
 
 def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:

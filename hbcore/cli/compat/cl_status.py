@@ -206,22 +206,22 @@ def classify_held_resources(status: ClusterStatus) -> tuple[str, bool]:
     The value is "none", "local", "foreign", "all" or "transition". It can be inexact because heartbeat moved all local
     or all foreign groups together, whereas hbcored moves groups individually.
     """
-    local_node = next((node for node in status.nodes if node.name == status.node), None)
-    moving = any(g.state in ("starting", "stopping") and g.node == status.node for g in status.groups)
-    if moving or (local_node is not None and local_node.state == "joining"):
+    is_joining = any(node.name == status.node and node.state == "joining" for node in status.nodes)
+    is_moving = any(g.state in ("starting", "stopping") and g.node == status.node for g in status.groups)
+    if is_joining or is_moving:
         return "transition", False
-    local = [group for group in status.groups if group.prefer[:1] == [status.node]]
-    foreign = [group for group in status.groups if group not in local]
-    hosted = [group for group in status.groups if _runs_locally(group, status)]
+    hosted = {group.name for group in status.groups if _runs_locally(group, status)}
     if not hosted:
         return "none", False
-    isolated = all(node.contact not in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
-    if len(hosted) == len(status.groups) and (isolated or (local and foreign)):
+    local = {group.name for group in status.groups if group.prefer[:1] == [status.node]}
+    foreign = {group.name for group in status.groups} - local
+    has_peer = any(node.contact in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
+    if hosted == local | foreign and (not has_peer or (local and foreign)):
         return "all", False
-    has_local, has_foreign = any(g in hosted for g in local), any(g in hosted for g in foreign)
-    scope = "foreign" if has_foreign and not (has_local and all(g in hosted for g in local)) else "local"
-    expected = local if scope == "local" else foreign
-    return scope, sorted(g.name for g in hosted) != sorted(g.name for g in expected)
+    hosts_all_local = bool(local) and local <= hosted
+    if hosted & foreign and not hosts_all_local:
+        return "foreign", hosted != foreign
+    return "local", hosted != local
 
 
 def _run_hbparameter(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:

@@ -74,36 +74,49 @@ def edit_files(invocation: Invocation, names: Sequence[FileName]) -> int:
     originals = _fetch_files(invocation, names)
     shown = {name: data or (NEW_YAML if name == "hbcore.yaml" else b"") for name, data in originals.items()}
     digests = {name: hashlib.sha256(data).digest() for name, data in originals.items()}
+    copies = {str(name): data for name, data in shown.items()}
     directory = Path(tempfile.mkdtemp(prefix="hbctl-edit-"))
-    write_directory(directory, {str(name): data for name, data in shown.items()})
+    write_directory(directory, copies)
     is_applied = False
     try:
-        while True:
-            _run_editor([directory / name for name in shown])
-            edited = {name: data for name in shown if (data := _read_file(directory / name)) != shown[name]}
-            if not edited:
-                print_json({"changed": False}) if invocation.json else print_lines([format_message("show-nothing")])
-                return EXIT_OK
+        while edited := _edit_copies(directory, shown):
             try:
                 exit_code = run_change(invocation, EditFiles(files=edited, originals=digests))
             except ControlError as error:
-                if error.code in ("action-no-changes", "review-changed") or not invocation.is_interactive:
-                    raise
-                print_notice(f"{invocation.tool}: {error}")
-                if _ask_edit_again():
-                    continue
-                raise ControlError("action-no-changes") from None
+                _offer_correction(invocation, error)
+                continue
             if exit_code == EXIT_OK:
                 is_applied = not invocation.dry_run
                 return exit_code
             is_applied = _fetch_files(invocation, list(edited)) == edited  # written, but without the expected effect
             if is_applied or not invocation.is_interactive or not _ask_edit_again():
                 return exit_code
+        if invocation.json:
+            print_json({"changed": False})
+        else:
+            print_lines([format_message("show-nothing")])
+        return EXIT_OK
     finally:
-        if is_applied or not list_differing(directory, {str(name): data for name, data in shown.items()}):
+        if is_applied or not list_differing(directory, copies):
             shutil.rmtree(directory)
         else:
             print_notice(format_message("edit-kept", path=directory))
+
+
+def _edit_copies(directory: Path, originals: Mapping[FileName, bytes]) -> dict[FileName, bytes]:
+    """Run the editor, and return the files that then differ from `originals`."""
+    _run_editor([directory / name for name in originals])
+    contents = {name: _read_file(directory / name) for name in originals}
+    return {name: data for name, data in contents.items() if data != originals[name]}
+
+
+def _offer_correction(invocation: Invocation, error: ControlError) -> None:
+    """Return if the user wants to edit the files again after `error`. Otherwise raise ControlError."""
+    if error.code in ("action-no-changes", "review-changed") or not invocation.is_interactive:
+        raise error
+    print_notice(f"{invocation.tool}: {error}")
+    if not _ask_edit_again():
+        raise ControlError("action-no-changes") from None
 
 
 def _fetch_files(invocation: Invocation, names: Sequence[FileName]) -> dict[FileName, bytes]:

@@ -287,37 +287,61 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
 
     async def run(client: ApiClient) -> int:
         status = await client.get_status()
-        names, is_plan_shown = status.display_names, False
+        names = status.display_names
         request = replace(resolve_names(action, status), reason=invocation.reason, tool=invocation.tool)
         if invocation.dry_run:
             return print_dry_run(invocation, await client.plan_action(request), names)
+        shows_plan = not invocation.json
         if invocation.is_interactive:
             plan = await client.plan_action(request)
-            if is_plan_shown := needs_confirmation(plan):
+            if needs_confirmation(plan):
                 if not confirm_plan(plan, request, names):
                     return EXIT_FAILURE
                 request = replace(request, generation=plan.generation)
-        elif request.verb in UNCONFIRMED_ERRORS and not invocation.yes:
-            raise ControlError(UNCONFIRMED_ERRORS[request.verb])
-        elif request.ignore_arp and not invocation.yes:
-            raise ControlError("data-loss-unconfirmed")
-        response = await client.execute_action(request)
-        plan, result = response.plan, None
-        refusal = plan.refusal or (plan.unchanged if compat else None)
-        if refusal is None and plan.changed and not is_plan_shown and not invocation.json:
-            _print_plan(plan, names)
-        if refusal is None and invocation.wait:
-            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
-            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
-        if invocation.json:
-            print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
-        elif refusal is not None:
-            print_notice(format_message("show-refused", text=refusal.text))
-        else:
-            print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
-        return EXIT_OK if refusal is None and (result is None or (result.done and result.ok)) else EXIT_FAILURE
+                shows_plan = False
+        elif not invocation.yes:
+            _refuse_if_dangerous(request)
+        return await _execute(invocation, client, request, names, shows_plan=shows_plan, compat=compat)
 
     return invocation.call_api(run)
+
+
+def _refuse_if_dangerous(request: Action) -> None:
+    """Raise ControlError for an action that must not run without a confirmation or --yes."""
+    if request.verb in UNCONFIRMED_ERRORS:
+        raise ControlError(UNCONFIRMED_ERRORS[request.verb])
+    if request.ignore_arp:
+        raise ControlError("data-loss-unconfirmed")
+
+
+async def _execute(
+    invocation: Invocation,
+    client: ApiClient,
+    request: Action,
+    names: Mapping[str, str],
+    *,
+    shows_plan: bool,
+    compat: bool,
+) -> int:
+    """Execute a confirmed action, print its outcome and return the exit code."""
+    response = await client.execute_action(request)
+    plan = response.plan
+    refusal = plan.refusal or (plan.unchanged if compat else None)
+    result = None
+    if refusal is None:
+        if plan.changed and shows_plan:
+            _print_plan(plan, names)
+        if invocation.wait:
+            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
+            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
+    if invocation.json:
+        print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
+    elif refusal is not None:
+        print_notice(format_message("show-refused", text=refusal.text))
+    else:
+        print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
+    has_failed = result is not None and not (result.done and result.ok)
+    return EXIT_FAILURE if refusal is not None or has_failed else EXIT_OK
 
 
 def needs_confirmation(plan: ActionPlan) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Literal, TypeVar, get_args
 
 import click
@@ -70,45 +71,57 @@ def logs(
 
     async def fetch_logs(client: ApiClient) -> _Logs:
         status = await client.get_status()
-        if resource != HOOKS_RESOURCE:
-            parent, name = name_matching.resolve_resource(resource, group, status)
-            groups = [parent]
-        else:
-            name, all_groups = HOOKS_RESOURCE, [item.name for item in status.groups]
-            groups = [name_matching.resolve_cluster_group(group, status)] if group else all_groups
+        groups, name = _resolve_log_source(resource, group, status)
         outputs = [output for parent in groups for output in await client.get_output(parent, name, operation)]
-        follower = JournalFollower(groups[0] if groups else "", [name], ask_node)
-        journals = await follower.fetch(client, status) if follow or not (operation or event) else []
-        return _Logs(status, name, [output for output in outputs if event in (None, output.event)], journals, follower)
-
-    async def ask_node(params: JournalParams) -> JournalExcerpt:
-        target = invocation.target
-        if target is None or target.is_local:
-            raise ControlError("journal-other-node", node=params.node)
-        route = resolve_node_target(params.node, target)
-        async with connect(route, tool=invocation.tool, host_key_prompt=get_host_key_prompt()) as client:
-            return await client.get_journal(params)
+        outputs = [output for output in outputs if event in (None, output.event)]
+        follower = JournalFollower(groups[0] if groups else "", [name], partial(_fetch_remote_journal, invocation))
+        wants_journal = follow or not (operation or event)
+        journals = await follower.fetch(client, status) if wants_journal else []
+        return _Logs(status, name, outputs, journals, follower)
 
     found = invocation.query_api(fetch_logs)
-    has_logs = bool(found.outputs) or any(excerpt.entries for excerpt in found.journals)
     if follow and not found.journals:
         raise ControlError("journal-none", resource=found.resource)
     if invocation.json:
         print_json({"operations": found.outputs, "journals": found.journals})
-    elif found.outputs or found.journals:
-        node = found.status.node
-        print_lines([line for output in found.outputs for line in format_output(output, output.node or node)])
-        _print_journals(found.journals)
     else:
-        raise ControlError(
-            "output-unsupported" if found.status.is_pacemaker else "output-none", resource=found.resource
-        )
+        _print_logs(found)
+    has_logs = bool(found.outputs) or any(excerpt.entries for excerpt in found.journals)
     errors = [excerpt.error for excerpt in found.journals if excerpt.error is not None]
     if errors and errors[0].code == "role-too-low" and (follow or not has_logs):
         return EXIT_NOT_PERMITTED
     if follow:
         _follow_journals(invocation, found)
     return EXIT_OK if has_logs else EXIT_FAILURE
+
+
+def _resolve_log_source(resource: str, group: str | None, status: ClusterStatus) -> tuple[list[str], str]:
+    """Return the groups to query, and the resource's full name. Only hooks can be in several groups."""
+    if resource != HOOKS_RESOURCE:
+        parent, name = name_matching.resolve_resource(resource, group, status)
+        return [parent], name
+    if group:
+        return [name_matching.resolve_cluster_group(group, status)], HOOKS_RESOURCE
+    return [item.name for item in status.groups], HOOKS_RESOURCE
+
+
+async def _fetch_remote_journal(invocation: Invocation, params: JournalParams) -> JournalExcerpt:
+    target = invocation.target
+    if target is None or target.is_local:
+        raise ControlError("journal-other-node", node=params.node)
+    route = resolve_node_target(params.node, target)
+    async with connect(route, tool=invocation.tool, host_key_prompt=get_host_key_prompt()) as client:
+        return await client.get_journal(params)
+
+
+def _print_logs(found: _Logs) -> None:
+    """Print the outputs and journals, or raise ControlError if there are none."""
+    if not found.outputs and not found.journals:
+        code = "output-unsupported" if found.status.is_pacemaker else "output-none"
+        raise ControlError(code, resource=found.resource)
+    node = found.status.node
+    print_lines([line for output in found.outputs for line in format_output(output, output.node or node)])
+    _print_journals(found.journals)
 
 
 def _follow_journals(invocation: Invocation, found: _Logs) -> None:

@@ -82,24 +82,30 @@ def edit(text: str, remove: Sequence[str], add: Sequence[str]) -> str:
     missing = [directive for directive in dict.fromkeys(add) if directive not in existing]
     if not removed and not missing:
         return text
-    line_end = "\r" if "\r\n" in text else ""
-    lines = [
-        [],
-        *([line] for line in text.removesuffix("\n").split("\n") if text),
-    ]  # by number; each may become several
+    old_lines = text.removesuffix("\n").split("\n") if text else []
+    # The lines that take the place of each old line, by its number. Those at index 0 precede the first line.
+    lines = [[], *([line] for line in old_lines)]
     for number, keyword in {entry.line: get_keyword(entry.text) for entry in removed}.items():
-        values = [entry.text.partition(" ")[2] for entry in kept if entry.line == number]
-        successor = next((directive for directive in missing if get_keyword(directive) == keyword), "")
-        if values:
-            lines[number] = [_replace_body(lines[number][0], " ".join([keyword, *values]))]
-        elif successor:
-            missing.remove(successor)
-            lines[number] = [_replace_body(lines[number][0], successor)]
-        else:
-            lines[number] = []
+        body = _take_new_body(keyword, [entry for entry in kept if entry.line == number], missing)
+        lines[number] = [_replace_body(old_lines[number - 1], body)] if body else []
+    line_end = "\r" if "\r\n" in text else ""
     for directive in sorted(missing, key=lambda directive: get_keyword(directive) not in _LINK_SETTINGS):
-        lines[_find_position(entries, get_keyword(directive), len(lines) - 1)].append(directive + line_end)
+        lines[_find_position(entries, get_keyword(directive), len(old_lines))].append(directive + line_end)
     return "".join(f"{line}\n" for group in lines for line in group)
+
+
+def _take_new_body(keyword: str, kept: Sequence[_Entry], missing: list[str]) -> str:
+    """Return the directive for a line that has lost an entry, or "" to delete the line.
+
+    It consists of the line's `kept` entries or, if there are none, is taken out of `missing`.
+    """
+    if kept:
+        return " ".join([keyword, *(entry.text.partition(" ")[2] for entry in kept)])
+    for directive in missing:
+        if get_keyword(directive) == keyword:
+            missing.remove(directive)
+            return directive
+    return ""
 
 
 def rename_interfaces(data: bytes, links: Iterable[LinkConfig], names: Mapping[str, str]) -> bytes:

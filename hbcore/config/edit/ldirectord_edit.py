@@ -70,7 +70,8 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
     if len(matches) != 1:
         code = "lvs-service-ambiguous" if matches else "lvs-no-service"
         raise LvsEditError(code, service=service, known=", ".join(map(format_service, services)))
-    (virtual,), endpoint = matches, _parse_server(server)
+    virtual = matches[0]
+    endpoint = _parse_server(server)
     if existing := [item for item in virtual.real_servers if _matches_server(item, virtual, endpoint)]:
         if any(forward in ("", item.forward) and weight in (0, item.weight) for item in existing):
             return text
@@ -79,13 +80,19 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
     last_line = max((item.line for item in virtual.real_servers), default=virtual.line)
     indent_match = re.match(r"\s*", lines[last_line - 1])
     indent = indent_match[0] if indent_match and virtual.real_servers else "    "
-    port = endpoint.port or (virtual.endpoint.port if virtual.endpoint else 0)
-    method = forward or (virtual.real_servers[-1].forward if virtual.real_servers else "gate")
-    weight = weight or next((item.weight for item in reversed(virtual.real_servers) if item.weight), 1)
-    option = "real6" if virtual.endpoint and ":" in virtual.endpoint.host else "real"
-    host = format_endpoint(endpoint.host, port) if port else endpoint.host
-    lines.insert(last_line, f"{indent}{option}={host} {method}{f' {weight}' if weight != 1 else ''}")
+    lines.insert(last_line, indent + _format_new_server(virtual, endpoint, forward, weight))
     return "\n".join(lines)
+
+
+def _format_new_server(virtual: VirtualServiceConfig, endpoint: LvsEndpoint, forward: str, weight: int) -> str:
+    """Return the `real=` option for a new server, taking what is not given from the service and its last servers."""
+    option = "real6" if virtual.endpoint and ":" in virtual.endpoint.host else "real"
+    port = endpoint.port or (virtual.endpoint.port if virtual.endpoint else 0)
+    host = format_endpoint(endpoint.host, port) if port else endpoint.host
+    forward = forward or (virtual.real_servers[-1].forward if virtual.real_servers else "gate")
+    weight = weight or next((item.weight for item in reversed(virtual.real_servers) if item.weight), 1)
+    line = f"{option}={host} {forward}"
+    return line if weight == 1 else f"{line} {weight}"
 
 
 def add_service(text: str, ip: str, servers: Sequence[str]) -> str:

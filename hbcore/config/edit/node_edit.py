@@ -61,30 +61,37 @@ def _restore_port(text: str, media: Media, port: int) -> str:
 
 def _edit_nodes_and_links(text: str, change: NodeEdit) -> str:
     parsed = ha_cf.parse(text)[0]
-    lines: list[str | None] = [*text.split("\n")]
-    after_nodes = max((node.line for node in parsed.nodes), default=len(lines))
-    after_links = max((link.location.line for link in parsed.links if link.is_unicast), default=after_nodes)
-    insertions: dict[int, list[str]] = {after_nodes: [], after_links: []}
-    if change.add and change.add not in {node.word for node in parsed.nodes}:
-        insertions[after_nodes].append(f"node {change.add}")
-    existing_links = {f"{link.device} {link.target}" for link in parsed.links}
-    ucast, devices = change.ucast, {link.device for link in parsed.links if link.is_network}
-    if len(ucast) == len(devices) == 1:  # the only heartbeat interface may have another name on each node
-        ucast = (f"{devices.pop()} {ucast[0].split()[-1]}",)
-    insertions[after_links] += [f"ucast {words}" for words in ucast if words not in existing_links]
+    lines: list[str | None] = [*text.split("\n")]  # None for a deleted line
     for node in parsed.nodes:
         if node.word == change.remove:
             lines[node.line - 1] = _remove_node_name(lines[node.line - 1] or "", change.remove)
     for link in parsed.links:
         if link.is_unicast and link.target in change.old_addresses:
             lines[link.location.line - 1] = None
+    insertions = _plan_insertions(parsed, change, len(lines))
     new_lines = [part for number, line in enumerate(lines, 1) for part in (line, *insertions.get(number, ()))]
-    stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
     edited = "\n".join(line for line in new_lines if line is not None)
+    if edited == text:
+        return text
     # The parser ignores a repeated node or link, which takes effect once the first one is gone.
-    return (
-        text if edited == text else _edit_nodes_and_links(edited, NodeEdit(remove=change.remove, old_addresses=stale))
-    )
+    stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
+    return _edit_nodes_and_links(edited, NodeEdit(remove=change.remove, old_addresses=stale))
+
+
+def _plan_insertions(parsed: ha_cf.HaCf, change: NodeEdit, last_line: int) -> dict[int, list[str]]:
+    """Return the new node's directives that ha.cf lacks, by the number of the line that they should follow."""
+    after_nodes = max((node.line for node in parsed.nodes), default=last_line)
+    after_links = max((link.location.line for link in parsed.links if link.is_unicast), default=after_nodes)
+    insertions: dict[int, list[str]] = {after_nodes: [], after_links: []}
+    if change.add and change.add not in {node.word for node in parsed.nodes}:
+        insertions[after_nodes].append(f"node {change.add}")
+    ucast = change.ucast
+    devices = {link.device for link in parsed.links if link.is_network}
+    if len(ucast) == len(devices) == 1:  # the only heartbeat interface may have another name on each node
+        ucast = (f"{devices.pop()} {ucast[0].split()[-1]}",)
+    existing_links = {f"{link.device} {link.target}" for link in parsed.links}
+    insertions[after_links] += [f"ucast {words}" for words in ucast if words not in existing_links]
+    return insertions
 
 
 def _remove_node_name(line: str, name: str) -> str | None:

@@ -340,46 +340,61 @@ class _LdirectordParser:
         """Build a service from its own options, falling back to the global ones and then to its port's defaults."""
         endpoint: LvsEndpoint | None = section.options.get("endpoint")
         port = endpoint.port if endpoint else 0
-        ipv6 = endpoint is not None and ":" in endpoint.host
-        defaults = {
-            name: value
-            for name, value in self.global_section.options.items()
-            if name not in (*GLOBAL_OPTIONS, *FALLBACK_KEYS)
-        }
-        fallback = self.global_section.options.get("fallback6" if ipv6 else "fallback")
-        options = {"fallback": fallback, **defaults, **section.options}
-        service = options.setdefault(
-            "service", values.SERVICE_BY_PORT.get(section.options.get("checkport", port), "none")
+        options = self._inherit_options(section, endpoint)
+        if isinstance(options.get("checktype"), int):
+            options |= {"checktype": "negotiate", "connect_checks": options["checktype"]}
+        else:
+            self._downgrade_unusable_check(section, options, port)
+        if endpoint and not port and not options.get("persistent"):
+            self.report.error(section.line, "lvs-all-ports")
+        self._check_real_servers(section, port)
+        checktype = options.get("checktype", "negotiate")
+        if checktype == "negotiate":
+            self._check_required_options(section, options)
+        elif checktype.startswith("external") and "checkcommand" not in options:
+            self.report.error(section.line_by_option.get("checktype", section.line), "lvs-needs-command")
+        options["timeout"] = self._resolve_timeout(section, checktype in CHECKTIMEOUT_TYPES)
+        field_names = {info.name for info in fields(VirtualServiceConfig)}
+        return replace(
+            VirtualServiceConfig(section.line, real_servers=tuple(section.real_servers)),
+            **{k: v for k, v in options.items() if k in field_names},
         )
-        options.setdefault("protocol", "fwm" if endpoint is None else "udp" if port == 53 else "tcp")
-        if isinstance(checktype := options.get("checktype"), int):
-            options |= {"checktype": "negotiate", "connect_checks": checktype}
-        has_port = bool(port or "checkport" in section.options or service in values.PORT_BY_SERVICE)
-        has_port = has_port or (bool(section.real_servers) and all(real.endpoint.port for real in section.real_servers))
-        if service == "none" and "service" not in section.options and checktype in (None, "negotiate"):
+
+    def _inherit_options(self, section: LdirectordSection, endpoint: LvsEndpoint | None) -> dict[str, Any]:
+        """Return a service's options, with defaults. `endpoint` is None if it is defined by a firewall mark."""
+        global_options = self.global_section.options
+        inherited = {k: v for k, v in global_options.items() if k not in (*GLOBAL_OPTIONS, *FALLBACK_KEYS)}
+        is_ipv6 = endpoint is not None and ":" in endpoint.host
+        fallback = global_options.get("fallback6" if is_ipv6 else "fallback")
+        options = {"fallback": fallback, **inherited, **section.options}
+        port = endpoint.port if endpoint else 0
+        options.setdefault("service", values.SERVICE_BY_PORT.get(section.options.get("checkport", port), "none"))
+        if endpoint is None:
+            options.setdefault("protocol", "fwm")
+        else:
+            options.setdefault("protocol", "udp" if port == 53 else "tcp")
+        return options
+
+    def _downgrade_unusable_check(self, section: LdirectordSection, options: dict[str, Any], port: int) -> None:
+        """Choose a simpler `checktype` if the protocol or the port to check is unknown."""
+        checktype = options.get("checktype", "negotiate")
+        service = options["service"]
+        servers_have_ports = bool(section.real_servers) and all(real.endpoint.port for real in section.real_servers)
+        has_port = port or "checkport" in section.options or service in values.PORT_BY_SERVICE or servers_have_ports
+        if checktype == "negotiate" and service == "none" and "service" not in section.options:
             # ldirectord would consider these servers healthy without checking them.
             options["checktype"] = "connect" if has_port else "ping"
             self.report.warning(section.line, "lvs-only-connect" if has_port else "lvs-only-ping")
         elif checktype == "connect" and not has_port:
             options["checktype"] = "ping"
             self.report.warning(section.line, "lvs-only-ping")
-        if endpoint and not port and not options.get("persistent"):
-            self.report.error(section.line, "lvs-all-ports")
+
+    def _check_real_servers(self, section: LdirectordSection, port: int) -> None:
         for real in section.real_servers:
             if port and real.forward is not ForwardingMethod.MASQ and real.endpoint.port not in (0, port):
                 self.report.warning(real.line, "lvs-port-mismatch", port=real.endpoint.port, service=port)
         if not section.real_servers:
             self.report.warning(section.line, "lvs-no-real")
-        if options.get("checktype", "negotiate") == "negotiate":
-            self._check_required_options(section, options)
-        elif str(options["checktype"]).startswith("external") and "checkcommand" not in options:
-            self.report.error(section.line_by_option.get("checktype", section.line), "lvs-needs-command")
-        options["timeout"] = self._resolve_timeout(section, options.get("checktype", "negotiate") in CHECKTIMEOUT_TYPES)
-        field_names = {info.name for info in fields(VirtualServiceConfig)}
-        return replace(
-            VirtualServiceConfig(section.line, real_servers=tuple(section.real_servers)),
-            **{k: v for k, v in options.items() if k in field_names},
-        )
 
     def _check_required_options(self, section: LdirectordSection, options: dict[str, Any]) -> None:
         """Report an error if a service's health check uses an unsupported protocol, or lacks its login or request.

@@ -16,7 +16,7 @@ import hashlib
 import re
 from collections.abc import Iterator
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config.syntax import address, values
@@ -97,47 +97,65 @@ def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], 
 
 def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[ResourceToken], bool]]:
     """Yield the words of each logical line, and whether it is indented. Invalid lines are reported and skipped."""
-    words: list[ResourceToken] = []
-    indented = invalid = no_trailing_blank = False
-    pending_line = 0  # the line whose trailing backslash awaits a continuation
+    joiner = _LineJoiner(report)
     for line in iter_lines(text.removesuffix("\n"), report):
+        joiner.add_line(line)
+        if joiner.pending_line:
+            continue
+        if joiner.words and not joiner.is_invalid:
+            yield joiner.words, joiner.is_indented
+        joiner.words = []
+        joiner.is_invalid = False
+    if joiner.pending_line and not joiner.is_invalid:
+        report.error(joiner.pending_line, "continuation-unterminated")
+
+
+class _LineJoiner(Struct):
+    """The logical line that is being assembled from lines that end in a backslash."""
+
+    report: ProblemReport
+    words: list[ResourceToken] = field(default_factory=list)
+    is_indented: bool = False
+    is_invalid: bool = False
+    pending_line: int = 0  # the line whose trailing backslash awaits a continuation
+    ends_in_word: bool = False  # no blank precedes that backslash
+
+    def add_line(self, line: ConfigLine) -> None:
         # A truncated argument, such as a password or a path, would make the resource act on the wrong thing.
-        truncated = "::" in line.truncated_word
-        if line.truncated_word:
-            add_problem = report.error if truncated else report.warning
-            add_problem(line.number, "comment-truncates-value", value=line.truncated_word)
-        if line.invalid or truncated:
-            invalid = True
-            pending_line = line.number if line.raw.rstrip(BLANKS).endswith("\\") else 0
-        elif pending_line and not line.body:
-            if line.comment is not None:  # heartbeat would end the group here
-                report.error(line.number, "continuation-comment-line", start=pending_line)
-                invalid = True
-                continue
-            if not invalid:
-                report.warning(pending_line, "continuation-unterminated")
-            pending_line = 0
+        is_argument_truncated = "::" in line.truncated_word
+        if is_argument_truncated:
+            self.report.error(line.number, "comment-truncates-value", value=line.truncated_word)
+        elif line.truncated_word:
+            self.report.warning(line.number, "comment-truncates-value", value=line.truncated_word)
+        if line.invalid or is_argument_truncated:
+            self.is_invalid = True
+            self.pending_line = line.number if line.raw.rstrip(BLANKS).endswith("\\") else 0
         elif line.body:
-            if not words and not pending_line:
-                indented = line.raw[0] in BLANKS
-            body, continued, code = _strip_continuation(line)
-            if code:
-                report.error(line.number, code)
-                invalid = True
-            elif pending_line and no_trailing_blank and line.raw[0] not in BLANKS:  # ambiguous: one word or two
-                report.error(pending_line, "continuation-no-space")
-                invalid = True
-            elif pending_line and line.comment is not None:
-                report.warning(line.number, "continuation-comment")
-            words += [ResourceToken(word, line.number) for word in split_words(body)]
-            pending_line = line.number if continued else 0
-            no_trailing_blank = body[-1:] not in BLANKS
-        if not pending_line:
-            if words and not invalid:
-                yield words, indented
-            words, invalid = [], False
-    if pending_line and not invalid:
-        report.error(pending_line, "continuation-unterminated")
+            self._add_words(line)
+        elif self.pending_line and line.comment is not None:  # heartbeat would end the group here
+            self.report.error(line.number, "continuation-comment-line", start=self.pending_line)
+            self.is_invalid = True
+        elif self.pending_line:
+            if not self.is_invalid:
+                self.report.warning(self.pending_line, "continuation-unterminated")
+            self.pending_line = 0
+
+    def _add_words(self, line: ConfigLine) -> None:
+        starts_with_blank = line.raw[0] in BLANKS
+        if not self.pending_line:
+            self.is_indented = starts_with_blank
+        body, continued, code = _strip_continuation(line)
+        if code:
+            self.report.error(line.number, code)
+            self.is_invalid = True
+        elif self.pending_line and self.ends_in_word and not starts_with_blank:  # ambiguous: one word or two
+            self.report.error(self.pending_line, "continuation-no-space")
+            self.is_invalid = True
+        elif self.pending_line and line.comment is not None:
+            self.report.warning(line.number, "continuation-comment")
+        self.words += [ResourceToken(word, line.number) for word in split_words(body)]
+        self.pending_line = line.number if continued else 0
+        self.ends_in_word = body[-1:] not in BLANKS
 
 
 def _strip_continuation(line: ConfigLine) -> tuple[str, bool, str]:

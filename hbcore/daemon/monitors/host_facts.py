@@ -122,48 +122,58 @@ def _inspect_group(
     local_ips: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
 ) -> tuple[GroupEnvironment, list[VipPlacement]]:
-    problem = ""
+    problems = []
     placements: list[VipPlacement] = []
-    first: VipPlacement | None = None
-    devices: dict[str, str] = {}
+    devices: dict[str, str] = {}  # by address
     for address in group.addresses:
         placement = host.resolve(address)
         if isinstance(placement, VipPlacement):
-            first = first or placement
             devices[address.ip] = placement.device
             placements.append(placement)
         else:
-            problem = problem or placement.code
-    for resource in group.resources:
-        if resource.address is None and isinstance(find_agent(resource, build_agent_paths(config_dir)), MissingAgent):
-            problem = problem or SCRIPT_MISSING
+            problems.append(placement.code)
+    problems += _check_files(group, config_dir)
+    problem = problems[0] if problems else ""
+
+    if placements:
+        primary = placements[0]
+    elif group.addresses:
+        return GroupEnvironment(group.name, problem=problem), []
+    else:  # without an address, the owner's host is probed on the first heartbeat interface
+        device = next(iter(_heartbeat_devices(config)), "")
+        base = host.get_base_placement(device)
+        if base is None:
+            on_port = any(link.name == device and link.master_index for link in host.interfaces)
+            return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), []
+        primary = base
+
+    host_addresses = host.get_base_addresses(primary.device)
+    local_ips[primary.device] = tuple(a.ip for a in host_addresses)
+    links = (host.by_index[placement.ifindex] for placement in placements)
+    no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
+    environment = GroupEnvironment(
+        group.name,
+        primary.device,
+        primary.base_ip,
+        _select_ping_target(config, primary, host_addresses, gateway),
+        problem,
+        no_carrier,
+        tuple((ip, device) for ip, device in devices.items() if device != primary.device),
+        any(host.find_addresses(ip, device) for ip, device in devices.items()),
+    )
+    return environment, placements
+
+
+def _check_files(group: GroupDef, config_dir: Path) -> list[str]:
+    """Return a problem code for each missing agent of the group, and one if a secret file is unreadable."""
+    agents = (find_agent(item, build_agent_paths(config_dir)) for item in group.resources if item.address is None)
+    problems = [SCRIPT_MISSING for agent in agents if isinstance(agent, MissingAgent)]
     try:
         for path in group.secret_files:
             read_secret(config_dir / path)
     except OSError:
-        problem = problem or SECRET_MISSING
-    if group.addresses and first is None:
-        return GroupEnvironment(group.name, problem=problem), placements
-    if first is None:  # without an address, the owner's host is probed on the first heartbeat interface
-        first = host.get_base_placement(next(iter(_heartbeat_devices(config)), ""))
-    if first is None:
-        device = next(iter(_heartbeat_devices(config)), "")
-        on_port = any(link.name == device and link.master_index for link in host.interfaces)
-        return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), placements
-    host_addresses = host.get_base_addresses(first.device)
-    local_ips[first.device] = tuple(a.ip for a in host_addresses)
-    links = (host.by_index[placement.ifindex] for placement in placements)
-    no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
-    return GroupEnvironment(
-        group.name,
-        first.device,
-        first.base_ip,
-        _select_ping_target(config, first, host_addresses, gateway),
-        problem,
-        no_carrier,
-        tuple((ip, device) for ip, device in devices.items() if device != first.device),
-        any(host.find_addresses(ip, device) for ip, device in devices.items()),
-    ), placements
+        problems.append(SECRET_MISSING)
+    return problems
 
 
 def _heartbeat_devices(config: ClusterConfig) -> list[str]:

@@ -125,6 +125,20 @@ def _plan_shared_renewal(leases: tuple[LeasedAddresses, ...], ms: int) -> GuardU
     )
 
 
+class _Renewable(Struct, frozen=True):
+    """The leases that can be renewed.
+
+    Attributes:
+        timeouts: Their new timeouts, in milliseconds.
+        elements: Their keys in the `open` and token sets.
+        dependent_lease: The last of them that is valid only through the shared timeout (`alive`), if any.
+    """
+
+    timeouts: dict[LeasedAddresses, int]
+    elements: defaultdict[NftSet, set[bytes]]
+    dependent_lease: LeasedAddresses | None
+
+
 def plan_renewal(
     leases: Mapping[LeasedAddresses, GateUpdate],
     present: Elements,
@@ -141,37 +155,22 @@ def plan_renewal(
         may_share: Leases may share one timeout. The caller must then ensure that the `shared` sets still match
             `present` when the transaction commits.
     """
-    alive = all(keys <= present[nft_set] for nft_set, keys in ALIVE_KEYS.items())
-    usable = {
-        nft_set: present[nft_set] | present[shared_set] if alive else present[nft_set]
-        for nft_set, shared_set in SHARED_BY_OPEN.items()
-    }
-    usable |= {nft_set: present[nft_set] for nft_set in TOKEN_SETS}
-    timeouts: dict[LeasedAddresses, int] = {}
-    renewed: dict[NftSet, set[bytes]] = defaultdict(set)
-    dependent_lease: LeasedAddresses | None = None
-    for lease, update in leases.items():
-        ms, elements = timeout_ms(update.remaining_ns), get_lease_elements(lease)
-        needed = [nft_set for nft_set in elements if nft_set in TOKEN_SETS or not update.open_gate]
-        if ms < 1 or not all(elements[nft_set] <= usable[nft_set] for nft_set in needed):
-            continue
-        timeouts[lease] = ms
-        for nft_set, keys in elements.items():
-            renewed[nft_set] |= keys
-        if not all(elements[nft_set] <= present[nft_set] for nft_set in needed):
-            dependent_lease = lease
+    is_alive = all(keys <= present[nft_set] for nft_set, keys in ALIVE_KEYS.items())
+    renewable = _find_renewable(leases, present, is_alive=is_alive)
+    renewed = renewable.elements
 
     # Addresses in `shared` that are not being renewed stay open until `alive` expires, so `alive` is left unchanged. A
     # lease that leaves `shared` must then prove that `alive` has not expired, by consuming a token that expires
     # earlier. Without such a token, `alive` is deleted, and the remaining addresses close up to one token lifetime
     # early.
-    others_share = alive and any(
+    others_share = is_alive and any(
         present[shared_set] - renewed[nft_set] for nft_set, shared_set in SHARED_BY_OPEN.items()
     )
-    keep_alive = others_share and (dependent_lease is None or outlasts_token(dependent_lease))
-    sharing, common_ms = (
-        _select_sharing_leases(leases, timeouts) if may_share and not keep_alive else (set[LeasedAddresses](), 0)
-    )
+    keep_alive = others_share and (renewable.dependent_lease is None or outlasts_token(renewable.dependent_lease))
+    sharing: set[LeasedAddresses] = set()
+    common_ms = 0
+    if may_share and not keep_alive:
+        sharing, common_ms = _select_sharing_leases(leases, renewable.timeouts)
 
     deletions: dict[NftSet, AbstractSet[bytes]] = {
         nft_set: renewed[nft_set] & present[nft_set] for nft_set in (*SHARED_BY_OPEN, *TOKEN_SETS)
@@ -182,15 +181,37 @@ def plan_renewal(
         placed = {key for lease in sharing for key in get_lease_elements(lease).get(nft_set, ())}
         deletions[shared_set] = present[shared_set] & renewed[nft_set] if keep_alive else present[shared_set] - placed
         additions[shared_set] = placed - present[shared_set]
-        for lease in timeouts.keys() - sharing:  # an address that is changing groups may be in two leases
+        for lease in renewable.timeouts.keys() - sharing:  # an address that is changing groups may be in two leases
             keys = get_lease_elements(lease).get(nft_set, frozenset()) - placed
-            timed_additions[nft_set].append((keys, timeouts[lease]))
+            timed_additions[nft_set].append((keys, renewable.timeouts[lease]))
             placed |= keys
     if not keep_alive:
         deletions |= {nft_set: keys & present[nft_set] for nft_set, keys in ALIVE_KEYS.items()}
     if sharing:
         timed_additions |= {nft_set: [(keys, common_ms)] for nft_set, keys in ALIVE_KEYS.items()}
-    return GuardUpdate(leases.keys() - timeouts.keys(), deletions, additions, timed_additions)
+    return GuardUpdate(leases.keys() - renewable.timeouts.keys(), deletions, additions, timed_additions)
+
+
+def _find_renewable(leases: Mapping[LeasedAddresses, GateUpdate], present: Elements, *, is_alive: bool) -> _Renewable:
+    """Select the leases that have time left, a token and, unless they have `open_gate`, only open addresses."""
+    usable = {nft_set: present[nft_set] for nft_set in (*SHARED_BY_OPEN, *TOKEN_SETS)}
+    if is_alive:
+        usable |= {nft_set: present[nft_set] | present[shared_set] for nft_set, shared_set in SHARED_BY_OPEN.items()}
+    timeouts: dict[LeasedAddresses, int] = {}
+    renewed: defaultdict[NftSet, set[bytes]] = defaultdict(set)
+    dependent_lease = None
+    for lease, update in leases.items():
+        ms = timeout_ms(update.remaining_ns)
+        elements = get_lease_elements(lease)
+        needed = [nft_set for nft_set in elements if nft_set in TOKEN_SETS or not update.open_gate]
+        if ms < 1 or not all(elements[nft_set] <= usable[nft_set] for nft_set in needed):
+            continue
+        timeouts[lease] = ms
+        for nft_set, keys in elements.items():
+            renewed[nft_set] |= keys
+        if not all(elements[nft_set] <= present[nft_set] for nft_set in needed):
+            dependent_lease = lease
+    return _Renewable(timeouts, renewed, dependent_lease)
 
 
 def _select_sharing_leases(
