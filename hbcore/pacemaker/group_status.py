@@ -106,7 +106,9 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
     )
     alarms: list[Alarm] = []
     if item.tag in ("clone", "bundle"):
-        group, alarms = _add_instances(group, item, context)
+        is_enabled = group.target_state == "started"
+        group = _add_instances(group, item, context)
+        group, alarms = _assess_instances(group, item, context, is_enabled=is_enabled)
     else:
         group = _add_members(group, item, context)
     if item.get("orphaned") == "true" and group.state == "started":
@@ -222,11 +224,8 @@ def _list_preferred_nodes(locations: Sequence[LocationConstraint]) -> list[str]:
 # -- Clones and bundles ------------------------------------------------------------------------------------------------
 
 
-def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) -> tuple[GroupStatus, list[Alarm]]:
-    """Complete the status of a clone or bundle, and return it with its alarms.
-
-    It is started if at least one instance is, but blocked if it should have a primary and has none.
-    """
+def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) -> GroupStatus:
+    """Add the instances to the status of a clone or bundle. It is started if at least one of them is."""
     promoted_max = _read_promoted_max(group, context)
     placements: list[CloneInstance] = []
     resources: list[ResourceStatus] = []
@@ -237,44 +236,66 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
             placement = _build_placement(instance, host, members, context, is_promotable=promoted_max is not None)
             placements.append(placement)
             resources += [_add_role(member, placement) for member in _add_suffix(members, host)]
-    wanted, missing = _list_missing(item, instances, [placement.node for placement in placements], context)
     active = [member for member in resources if member.node]
+    wanted, missing = _list_missing(item, instances, [placement.node for placement in placements], context)
     for instance, host, suffix in missing:
         resources += _add_suffix(_build_members(instance, [group.name], context, host), suffix)
-    is_wanted = group.target_state == "started"
-    resources = [replace(member, disabled=member.disabled and is_wanted) for member in _number_duplicates(resources)]
-    started = [placement for placement in placements if placement.state == "started"]
-    serving = [placement for placement in placements if placement.role == "promoted"] or placements
-    nodes = list(dict.fromkeys(placement.node for placement in serving))
-    reasons = [member.reasons[0] for member in resources if not member.node and member.reasons]
-    group = replace(
+    resources = list(_number_duplicates(resources))
+    if group.target_state == "stopped":
+        resources = [replace(member, disabled=False) for member in resources]
+    is_started = any(placement.state == "started" for placement in placements)
+    nodes = {placement.node for placement in _list_serving(placements)}
+    return replace(
         group,
-        state=_combine_states(active or resources, "started" if started else "stopped"),
-        node=nodes[0] if len(nodes) == 1 else None,
+        state=_combine_states(active or resources, "started" if is_started else "stopped"),
+        node=nodes.pop() if len(nodes) == 1 else None,
         placements=placements,
         instances=wanted,
         promoted_max=promoted_max or 0,
         resources=resources,
         target_state=group.target_state if wanted else "stopped",
     )
+
+
+def _list_serving(placements: Sequence[CloneInstance]) -> Sequence[CloneInstance]:
+    """Return the promoted instances or, if there are none, all of them."""
+    return [placement for placement in placements if placement.role == "promoted"] or placements
+
+
+def _assess_instances(group: GroupStatus, item: Element, context: ResourceContext, *, is_enabled: bool) -> tuple[GroupStatus, list[Alarm]]:
+    """Add the reasons to the status of a clone or bundle, and return it with its alarms.
+
+    It is blocked if it should have a primary and has none.
+    """
+    serving = _list_serving(group.placements)
     if serving and all(placement.state == "unknown" and _is_lost(placement.node, context) for placement in serving):
-        return replace(group, state="unknown", reasons=[make_message("pcmk-why-unclean", node=nodes[0])]), []
-    if not started:
+        return replace(group, state="unknown", reasons=[make_message("pcmk-why-unclean", node=serving[0].node)]), []
+    running = sum(placement.state == "started" for placement in group.placements)
+    reasons = [member.reasons[0] for member in group.resources if not member.node and member.reasons]
+    if not running:
         return replace(group, reasons=[_explain_no_instance(group, context, reasons)] if reasons else []), []
+    if not is_enabled or group.state != "started":
+        return group, []
     alarms = []
-    # A node that is offline, in standby or in maintenance is reported itself, so its instance needs no alarm.
-    flags = [context.node_flags[node] for node in context.clone_hosts]
-    usable = sum("online" in item and item.isdisjoint(("standby", "maintenance")) for item in flags)
-    is_wanted = is_wanted and group.state == "started"
-    if is_wanted and len(started) < (wanted if item.get("unique") == "true" else min(wanted, usable)):
+    if running < _count_expected_instances(group, item, context):
         reason = reasons[0].coded if reasons else ""
-        text = coded("pcmk-alarm-instances", group=group.name, running=len(started), wanted=wanted, reason=reason)
+        text = coded("pcmk-alarm-instances", group=group.name, running=running, wanted=group.instances, reason=reason)
         alarms.append(make_alarm("pcmk-instances", text, context.at, group.name))
-    if is_wanted and (alarm := _check_primaries(group, item, context)) is not None:
+    if (alarm := _check_primaries(group, item, context)) is not None:
         alarms.append(alarm)
-        reasons = [Message(code=alarm.code, text=alarm.coded)]
-        group = replace(group, state="blocked" if alarm.severity == "critical" else "started", reasons=reasons)
+        state: GroupState = "blocked" if alarm.severity == "critical" else "started"
+        group = replace(group, state=state, reasons=[Message(code=alarm.code, text=alarm.coded)])
     return group, alarms
+
+
+def _count_expected_instances(group: GroupStatus, item: Element, context: ResourceContext) -> int:
+    """Return the number of instances below which an alarm is raised."""
+    if item.get("unique") == "true":
+        return group.instances
+    # A node that is offline, in standby or in maintenance is reported itself, so its instance needs no alarm.
+    node_flags = [context.node_flags[node] for node in context.clone_hosts]
+    usable = sum("online" in flags and flags.isdisjoint(("standby", "maintenance")) for flags in node_flags)
+    return min(group.instances, usable)
 
 
 def _explain_no_instance(group: GroupStatus, context: ResourceContext, reasons: Sequence[Message]) -> Message:
@@ -418,31 +439,37 @@ def _build_resource(
         host: The node of the clone instance that it belongs to, or "".
         predecessor: An earlier member of its group that is not running, or "".
     """
-    name, nodes = strip_clone_suffix(item.get("id", "")), [node.get("name", "") for node in item.iterfind("node")]
+    name = strip_clone_suffix(item.get("id", ""))
+    nodes = [node.get("name", "") for node in item.iterfind("node")]
     node = nodes[0] if nodes else None
-    scope = node or host or None
+    scope = node or host or None  # None for the history of all nodes
     fail_count = sum(count for failed, count in context.fail_counts.get(name, {}).items() if scope in (None, failed))
     operations = [op for op in context.operations.get(name, ()) if scope in (None, op.node)]
-    primitive = context.definitions.get(name)
+    last_failure = next((op for op in reversed(operations) if op.outcome == "failed"), None)
     state = _derive_state(item, bool(nodes), fail_count)
-    last_failure = [op for op in operations if op.outcome == "failed"][-1:]
-    code = "pcmk-failed-before" if state == "started" else "pcmk-op-failed"
-    reasons = [make_message(code, task=op.task, node=op.node, reason=op.reason) for op in last_failure]
+    if len(nodes) > 1 and state == "started":
+        state = "failed"
+
+    reasons = []
     if len(nodes) > 1:
-        state = "failed" if state == "started" else state
-        reasons = [make_message("pcmk-why-multiple-active", nodes=", ".join(nodes))]
+        reasons.append(make_message("pcmk-why-multiple-active", nodes=", ".join(nodes)))
     elif item.get("orphaned") == "true":
-        reasons = [make_message("pcmk-why-orphan", name=name)]
+        reasons.append(make_message("pcmk-why-orphan", name=name))
     elif state == "blocked":
-        reasons = [make_message("pcmk-why-blocked", name=name, reason=last_failure[0].reason if last_failure else "-")]
+        reasons.append(make_message("pcmk-why-blocked", name=name, reason=last_failure.reason if last_failure else "-"))
     elif "unclean" in context.node_flags.get(node or "", ()):
-        reasons = [make_message("pcmk-why-unclean", node=node)]
+        reasons.append(make_message("pcmk-why-unclean", node=node))
     elif node is None and state != "starting":
         waits_for = predecessor if state == "stopped" else ""
-        reasons = [explain_stopped(context.causes, [name, *parents], waits_for, host)]
-        if _is_disabled(item) and context.causes.stopped.isdisjoint([name, *parents]):
-            reasons = [make_message("pcmk-why-stopped-indirectly", name=name)]
+        reasons.append(_explain_inactive(item, [name, *parents], waits_for, host, context))
+    elif last_failure is not None:
+        code = "pcmk-failed-before" if state == "started" else "pcmk-op-failed"
+        reasons.append(make_message(code, task=last_failure.task, node=last_failure.node, reason=last_failure.reason))
+
+    primitive = context.definitions.get(name)
     monitor = _classify_monitor(item, primitive, context) if state == "started" else ""
+    if monitor:
+        reasons.append(make_message(f"pcmk-monitor-{monitor}"))
     return ResourceStatus(
         name=name,
         agent=item.get("resource_agent", ""),
@@ -451,9 +478,18 @@ def _build_resource(
         failcount=fail_count,
         detail=_format_detail(primitive),
         since=max((op.at for op in operations), default=None),
-        reasons=[*reasons, *([make_message(f"pcmk-monitor-{monitor}")] if monitor else [])],
+        reasons=reasons,
         monitor=monitor,
     )
+
+
+def _explain_inactive(
+    item: Element, names: Sequence[str], predecessor: str, host: str, context: ResourceContext
+) -> Message:
+    """Return why a resource is active nowhere. `names` has the resource, followed by its parents."""
+    if _is_disabled(item) and context.causes.stopped.isdisjoint(names):
+        return make_message("pcmk-why-stopped-indirectly", name=names[0])
+    return explain_stopped(context.causes, names, predecessor, host)
 
 
 def _classify_monitor(item: Element, primitive: Element | None, context: ResourceContext) -> MonitorGap:

@@ -7,6 +7,7 @@ act as a command only until the group has arrived, and then merely replace its p
 
 from __future__ import annotations
 
+from functools import partial
 from math import inf
 from xml.etree.ElementTree import Element
 
@@ -38,17 +39,8 @@ async def finish_move(action: Action, now: Observation) -> Message | None:
         return None
     nodes = group.primaries if action.verb == "group-promote" else group.nodes
     has_arrived = action.node in nodes or group.target_state == "stopped"
-    pin_id, score = f"{MOVE_ID_PREFIX}{action.group}", _compute_preference(action, now)
-
-    def edit(cib: Element) -> None:
-        for section in cib.iterfind("configuration/constraints"):
-            for pin in [item for item in section if item.get("id") == pin_id]:
-                if not has_arrived:
-                    section.remove(pin)
-                for item in pin.iter():
-                    if "score" in item.attrib:
-                        item.set("score", str(score))
-
+    score = _compute_preference(action, now) if has_arrived else None
+    edit = partial(_edit_pin, f"{MOVE_ID_PREFIX}{action.group}", score)
     for _ in range(planner.MAX_PATCH_ATTEMPTS):
         with tools.private_temp_dir() as folder:
             before, after = await planner.copy_cib(folder, edit)
@@ -61,6 +53,18 @@ async def finish_move(action: Action, now: Observation) -> Message | None:
         if refusal.code != "state-changed":
             break
     return make_message("pcmk-pin-mandatory", group=action.group, node=action.node)
+
+
+def _edit_pin(pin_id: str, score: int | None, cib: Element) -> None:
+    """Set the score of a location constraint and its rules, or remove the constraint if `score` is None."""
+    for section in cib.iterfind("configuration/constraints"):
+        for pin in [item for item in section if item.get("id") == pin_id]:
+            if score is None:
+                section.remove(pin)
+                continue
+            for item in pin.iter():
+                if "score" in item.attrib:
+                    item.set("score", str(score))
 
 
 def _compute_preference(action: Action, now: Observation) -> int:

@@ -750,6 +750,15 @@ def map_resources_to_groups(status: ClusterStatus) -> dict[str, str]:
     return {get_resource_id(resource): group.name for group in status.groups for resource in group.resources}
 
 
+class _Transition(Struct, frozen=True):
+    """What the scheduler does to a group, a resource or a node. The node names may be ""."""
+
+    subject: str
+    verb: str
+    source: str
+    destination: str
+
+
 def actions_to_effects(actions: Iterable[Element], group_by_resource: Mapping[str, str]) -> Iterator[PlannedEffect]:
     """Convert the scheduler's actions to planned effects.
 
@@ -758,44 +767,42 @@ def actions_to_effects(actions: Iterable[Element], group_by_resource: Mapping[st
     """
     actions = list(actions)
     yield from _build_role_effects(actions, group_by_resource)
-    group_sizes = Counter(group_by_resource.values())
-    batches: dict[tuple[str, str, str, str], list[Element]] = {}
+    batches: dict[_Transition, list[Element]] = {}
     for item in actions:
-        name, verb = strip_clone_suffix(item.get("resource", "")), item.get("action", item.get("task", ""))
+        name = strip_clone_suffix(item.get("resource", ""))
+        verb = item.get("action", item.get("task", ""))
         if verb in ("promote", "demote") and item.get("blocked") != "true":
             continue
-        key = group_by_resource.get(name, name), verb, item.get("source", item.get("node", "")), item.get("dest", "")
-        batches.setdefault(key, []).append(item)
-    for (subject, verb, source, destination), items in batches.items():
+        source = item.get("source", item.get("node", ""))
+        transition = _Transition(group_by_resource.get(name, name), verb, source, item.get("dest", ""))
+        batches.setdefault(transition, []).append(item)
+    group_sizes = Counter(group_by_resource.values())
+    for transition, items in batches.items():
         members = list(dict.fromkeys(strip_clone_suffix(item.get("resource", "")) for item in items))
-        if len(members) < group_sizes[subject]:
-            subject = ", ".join(members)
-        if items[0].tag == "node_action":  # fencing
-            reason = make_message("pcmk-reasons", reasons=items[0].get("reason", ""))
-            yield PlannedEffect(kind="mode", subject=source, to=verb.lower(), message=reason)
-            continue
-        causes = (item.get("reason", "") for item in items)
-        reasons = "; ".join(dict.fromkeys(cause for cause in causes if cause not in ("", DEFAULT_STOP_REASON)))
-        explanation = make_message("pcmk-reasons", reasons=f"{verb}: {reasons}") if reasons else None
-        if any(item.get("blocked") == "true" for item in items):
-            yield PlannedEffect(kind="blocked", subject=subject, node=source or destination, message=explanation)
-        elif verb in ("move", "migrate", "restart", "recover", "re-promote"):
-            yield PlannedEffect(
-                kind="move",
-                subject=subject,
-                node=source,
-                to=destination or source,
-                message=explanation,
-            )
-        elif verb in ("start", "stop"):
-            yield PlannedEffect(
-                kind="start" if verb == "start" else "stop",
-                subject=subject,
-                node=source or destination,
-                message=explanation,
-            )
-        else:  # such as reload
-            yield PlannedEffect(kind="mode", subject=subject or source, node=source, to=verb, message=explanation)
+        if len(members) < group_sizes[transition.subject]:
+            transition = replace(transition, subject=", ".join(members))
+        yield _transition_to_effect(transition, items)
+
+
+def _transition_to_effect(transition: _Transition, actions: Sequence[Element]) -> PlannedEffect:
+    subject = transition.subject
+    verb = transition.verb
+    source = transition.source
+    if actions[0].tag == "node_action":  # fencing
+        reason = make_message("pcmk-reasons", reasons=actions[0].get("reason", ""))
+        return PlannedEffect(kind="mode", subject=source, to=verb.lower(), message=reason)
+    causes = (item.get("reason", "") for item in actions)
+    reasons = "; ".join(dict.fromkeys(cause for cause in causes if cause not in ("", DEFAULT_STOP_REASON)))
+    message = make_message("pcmk-reasons", reasons=f"{verb}: {reasons}") if reasons else None
+    node = source or transition.destination
+    if any(item.get("blocked") == "true" for item in actions):
+        return PlannedEffect(kind="blocked", subject=subject, node=node, message=message)
+    if verb in ("move", "migrate", "restart", "recover", "re-promote"):
+        destination = transition.destination or source
+        return PlannedEffect(kind="move", subject=subject, node=source, to=destination, message=message)
+    if verb in ("start", "stop"):
+        return PlannedEffect(kind="start" if verb == "start" else "stop", subject=subject, node=node, message=message)
+    return PlannedEffect(kind="mode", subject=subject or source, node=source, to=verb, message=message)  # e.g. reload
 
 
 def _build_role_effects(actions: Iterable[Element], group_by_resource: Mapping[str, str]) -> Iterator[PlannedEffect]:

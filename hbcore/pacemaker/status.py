@@ -270,22 +270,27 @@ def _build_node_alarms(
         record = fencings.get(node.name)
         since = at - token_s if node.contact == "lost" else at
         if node.state in ("unclean", "fencing"):
-            code = "pcmk-alarm-not-fenced" if record and record.state == "failed" else f"pcmk-alarm-{node.state}"
-            if code == "pcmk-alarm-unclean" and (node.contact == "self" or node.name in reachable):
-                code = "pcmk-alarm-unclean-alive"  # as after a cold start; it must not be confirmed off
-            text = coded(code, node=node.name)
-            yield make_alarm(f"pcmk-node-{node.state}", text, since, node.name)
+            code = _choose_unclean_code(node, record, is_alive=node.contact == "self" or node.name in reachable)
+            yield make_alarm(f"pcmk-node-{node.state}", coded(code, node=node.name), since, node.name)
         elif node.contact == "lost":
             is_fenced = any(reason.code == "pcmk-node-fenced" for reason in node.reasons)
+            if is_fenced and record and record.at:
+                since = min(since, record.at - token_s)
             text = coded("pcmk-alarm-fenced" if is_fenced else "pcmk-alarm-lost", node=node.name)
-            since = min(since, record.at - token_s) if is_fenced and record and record.at else since
             yield make_alarm("alarm-lost-node", text, since, node.name)
+    broken = [link for link in links if link.state != "up" and link.peer in reachable]
     for name in dict.fromkeys(link.name for link in links):
-        if peers := [
-            link.peer for link in links if link.name == name and link.state != "up" and link.peer in reachable
-        ]:
-            text = coded("pcmk-alarm-link", link=name, nodes=", ".join(peers))
-            yield make_alarm("pcmk-link", text, at, name)
+        if peers := [link.peer for link in broken if link.name == name]:
+            yield make_alarm("pcmk-link", coded("pcmk-alarm-link", link=name, nodes=", ".join(peers)), at, name)
+
+
+def _choose_unclean_code(node: NodeStatus, fencing: FenceRecord | None, *, is_alive: bool) -> str:
+    """Return the message code for a node that is unclean or being fenced."""
+    if fencing and fencing.state == "failed":
+        return "pcmk-alarm-not-fenced"
+    if node.state == "unclean" and is_alive:
+        return "pcmk-alarm-unclean-alive"  # as after a cold start; it must not be confirmed off
+    return f"pcmk-alarm-{node.state}"
 
 
 def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at: float) -> Iterator[Alarm]:

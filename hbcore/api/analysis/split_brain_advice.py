@@ -197,127 +197,134 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
     4. If a group runs on two nodes, the node that started it first.
     5. The node that runs the most groups.
     """
-    nodes = {
-        node
-        for contradiction in contradictions
-        if contradiction.confirmed and contradiction.kind in SPLIT_KINDS
-        for node in contradiction.nodes
-    }
-    partitions = find_partitions(views, contradictions)
-    if partitions and partitions[0].has_majority:
-        majority = {view.node for view in views if _has_majority(view)}
-        # A lost node's last status still reports quorum, so require a confirmed conflict with a node that lacks quorum.
-        candidates = [
-            view for view in views if view.node in majority and _find_opponents(view.node, contradictions) - majority
-        ]
-        reason = format_message("split-keep-majority", node=", ".join(sorted(majority)))
-        if candidates:
-            return min(candidates, key=lambda view: (not _runs_exclusive_group(view, views), view.node)).node, reason
-        if not nodes:
-            return min(majority), reason
-    elif partitions and partitions[0].votes:
-        return partitions[0].nodes[0], format_message("split-keep-no-quorum")
-    connectivity = {
-        view.node: node_status.connectivity
-        for view in views
-        for node_status in view.status.nodes
-        if node_status.name == view.node
-    }
-    connected = sorted(node for node in nodes if connectivity.get(node) == "ok")
-    if connected and any(connectivity.get(node) == "failed" for node in nodes):
-        return connected[0], format_message("split-keep-ping", node=connected[0])
-    dual_owned = [
-        contradiction for contradiction in contradictions if contradiction.confirmed and contradiction.kind == "owners"
-    ]
-    exclusive_hosts = [view.node for view in views if view.node in nodes and _runs_exclusive_group(view, views)]
-    if len(exclusive_hosts) == 1:
-        return exclusive_hosts[0], format_message("split-keep-exclusive", node=exclusive_hosts[0])
-    if dual_owned:
-        active_since = {
-            view.node: view.active_since.get(dual_owned[0].group, float("inf"))
-            for view in views
-            if view.node in dual_owned[0].nodes
-        }
-        first = min(active_since, key=lambda node: active_since[node])
-        code = (
-            "split-keep-oldest"
-            if any(_is_exclusive(contradiction.group, views) for contradiction in dual_owned)
-            else "split-keep-non-exclusive"
-        )
-        return first, format_message(code, node=first, group=group_display_name(dual_owned[0].group, views))
-    group_counts = {view.node: len(view.active_since) for view in views if view.node in nodes}
-    busiest = max(group_counts, key=lambda node: (group_counts[node], node), default="")
-    return busiest, format_message(
-        "split-keep-active" if group_counts.get(busiest) else "split-keep-none", node=busiest
+    splits = [item for item in contradictions if item.confirmed and item.kind in SPLIT_KINDS]
+    nodes = {node for item in splits for node in item.nodes}
+    involved = [view for view in views if view.node in nodes]
+    return (
+        _choose_by_quorum(views, contradictions, is_split=bool(splits))
+        or _choose_by_connectivity(involved)
+        or _choose_by_exclusive_groups(involved, views)
+        or _choose_first_owner(views, splits)
+        or _choose_busiest(involved)
     )
+
+
+def _choose_by_quorum(
+    views: Sequence[NodeView], contradictions: Sequence[Contradiction], *, is_split: bool
+) -> tuple[str, str] | None:
+    partitions = find_partitions(views, contradictions)
+    if not partitions:
+        return None
+    best = partitions[0]
+    if not best.has_majority:
+        return (best.nodes[0], format_message("split-keep-no-quorum")) if best.votes else None
+    majority = {view.node for view in views if _has_majority(view)}
+    reason = format_message("split-keep-majority", node=", ".join(sorted(majority)))
+    # A lost node's last status still reports quorum, so require a confirmed conflict with a node that lacks quorum.
+    candidates = [
+        view for view in views if view.node in majority and _find_opponents(view.node, contradictions) - majority
+    ]
+    if candidates:
+        return min(candidates, key=lambda view: (not _runs_exclusive_group(view, views), view.node)).node, reason
+    return None if is_split else (min(majority), reason)
+
+
+def _choose_by_connectivity(involved: Sequence[NodeView]) -> tuple[str, str] | None:
+    results = {view.node: node.connectivity for view in involved for node in view.status.nodes if node.name == view.node}
+    connected = sorted(node for node, result in results.items() if result == "ok")
+    if connected and "failed" in results.values():
+        return connected[0], format_message("split-keep-ping", node=connected[0])
+    return None
+
+
+def _choose_by_exclusive_groups(involved: Sequence[NodeView], views: Sequence[NodeView]) -> tuple[str, str] | None:
+    hosts = [view.node for view in involved if _runs_exclusive_group(view, views)]
+    if len(hosts) == 1:
+        return hosts[0], format_message("split-keep-exclusive", node=hosts[0])
+    return None
+
+
+def _choose_first_owner(views: Sequence[NodeView], splits: Sequence[Contradiction]) -> tuple[str, str] | None:
+    conflicts = [item for item in splits if item.kind == "owners"]
+    if not conflicts:
+        return None
+    group = conflicts[0].group
+    owners = [view for view in views if view.node in conflicts[0].nodes]
+    first = min(owners, key=lambda view: view.active_since.get(group, float("inf"))).node
+    has_exclusive = any(_is_exclusive(item.group, views) for item in conflicts)
+    code = "split-keep-oldest" if has_exclusive else "split-keep-non-exclusive"
+    return first, format_message(code, node=first, group=group_display_name(group, views))
+
+
+def _choose_busiest(involved: Sequence[NodeView]) -> tuple[str, str]:
+    group_count, node = max(((len(view.active_since), view.node) for view in involved), default=(0, ""))
+    return node, format_message("split-keep-active" if group_count else "split-keep-none", node=node)
 
 
 def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
     """Return the operator's ways to resolve the most serious confirmed conflict between nodes, least invasive first."""
-    known_nodes = {view.node for view in views}
-    confirmed = [item for item in contradictions if item.confirmed and known_nodes.issuperset(item.nodes)]
+    by_name = {view.node: view for view in views}
+    confirmed = [item for item in contradictions if item.confirmed and by_name.keys() >= set(item.nodes)]
     if not confirmed:
         return []
-    worst = confirmed[0]
-    if worst.kind not in SPLIT_KINDS:
-        return list(_list_minor_options(worst, views))
+    if confirmed[0].kind not in SPLIT_KINDS:
+        return list(_list_minor_options(confirmed[0], views))
     survivor, _ = recommend_survivor(views, confirmed)
-    partitions = find_partitions(views, confirmed)
-    survivor_partition = next(partition for partition in partitions if survivor in partition.nodes)
+    partition = next(item for item in find_partitions(views, confirmed) if survivor in item.nodes)
     victim = _select_victim(survivor, views, confirmed)
-    view = next(view for view in views if view.node == survivor)
-    owners = {
-        group_display_name(item.group, views): _find_latest_owner(
-            item.group, [v for v in views if v.node in item.nodes]
-        )
-        for item in confirmed
-        if item.kind == "owners"
-    }
-    dual_owned = sorted(owners)
+    status = by_name[survivor].status
+    conflicts = [item for item in confirmed if item.kind == "owners"]
+    owners = _find_latest_owners(conflicts, views)
+    broken_links = [link.name for link in status.links if link.peer == victim and link.state != "up"]
     names = {
         "victim": victim,
         "survivor": survivor,
-        "groups": ", ".join(dual_owned),
-        "links": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up")
-        or "-",
+        "groups": ", ".join(sorted(owners)),
+        "links": ", ".join(broken_links) or "-",
         "owner": next(iter(owners.values()), ""),
-        "owners": ", ".join(f"{group} ({owners[group]})" for group in dual_owned),
+        "owners": ", ".join(f"{group} ({owners[group]})" for group in sorted(owners)),
     }
-    frozen = {group.name for other in views for group in other.status.groups if group.state == "maintenance"}
-    if any(item.kind == "owners" and item.group in frozen for item in confirmed):
-        repair_code = "split-repair-maintenance"
-    elif len(set(owners.values())) > 1:  # each node has taken over the other's groups, so a repair stops a copy on both
-        repair_code = "split-repair-crossed"
-    else:
-        repair_code = "split-repair-duplicate" if dual_owned else "split-repair-effect"
-    votes_suffix = "-quorum" if survivor_partition.votes else ""  # with voting, a minority can start nothing
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
         return RecoveryOption(
             format_message(title, **names), format_message(consequence, **names), command, action, survivor
         )
 
-    if votes_suffix and not survivor_partition.has_majority:
+    if partition.votes and not partition.has_majority:
         return [
             make_option("split-repair", "split-repair-no-quorum"),
             make_option("split-wait", "split-wait-no-quorum"),
         ]
-    idle = not any(view.active_since for view in views if view.node == victim)
-    has_fence_device = any(device.node == victim for device in view.status.fence_devices)
+    suffix = "-quorum" if partition.votes else "-effect"  # with voting, a minority can start nothing
+    stop_effect = "split-stop-effect" if by_name[victim].active_since else "split-stop-idle"
+    has_fence_device = any(device.node == victim for device in status.fence_devices)
     fence_code, command = ("split-fence", "node fence") if has_fence_device else ("split-confirm-off", "fence confirm")
+    fence = Action(verb="fence", node=victim, confirm_off=not has_fence_device)
     return [
-        make_option("split-repair", repair_code),
-        make_option(
-            "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl cluster stop --force"
-        ),
-        make_option(
-            fence_code,
-            f"{fence_code}{votes_suffix or '-effect'}",
-            f"ssh {survivor} hbctl {command} {victim}",
-            Action(verb="fence", node=victim, confirm_off=not has_fence_device),
-        ),
-        make_option("split-wait", "split-wait-duplicate" if dual_owned else f"split-wait{votes_suffix or '-effect'}"),
+        make_option("split-repair", _choose_repair_effect(conflicts, owners, views)),
+        make_option("split-stop", stop_effect, f"ssh {victim} hbctl cluster stop --force"),
+        make_option(fence_code, f"{fence_code}{suffix}", f"ssh {survivor} hbctl {command} {victim}", fence),
+        make_option("split-wait", "split-wait-duplicate" if owners else f"split-wait{suffix}"),
     ]
+
+
+def _find_latest_owners(conflicts: Sequence[Contradiction], views: Sequence[NodeView]) -> dict[str, str]:
+    """Return the node that will keep each group that runs twice, by the group's display name."""
+    owners = {}
+    for conflict in conflicts:
+        rivals = [view for view in views if view.node in conflict.nodes]
+        owners[group_display_name(conflict.group, views)] = _find_latest_owner(conflict.group, rivals)
+    return owners
+
+
+def _choose_repair_effect(conflicts: Sequence[Contradiction], owners: dict[str, str], views: Sequence[NodeView]) -> str:
+    """Return the message code that describes what restoring contact does to the groups that run twice."""
+    frozen = {group.name for view in views for group in view.status.groups if group.state == "maintenance"}
+    if any(conflict.group in frozen for conflict in conflicts):
+        return "split-repair-maintenance"
+    if len(set(owners.values())) > 1:  # each node has taken over the other's groups, so a repair stops a copy on both
+        return "split-repair-crossed"
+    return "split-repair-duplicate" if conflicts else "split-repair-effect"
 
 
 def _find_opponents(node: str, contradictions: Iterable[Contradiction]) -> set[str]:

@@ -175,47 +175,54 @@ def explain_pending_change(state: EngineState, group: Group, now_ns: int) -> lis
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
     """Return the messages that explain why the group runs on this node, or why it does not."""
     args = build_reason_args(state, group, inputs, now_ns)
+
+    def explain(codes: Iterable[str]) -> list[Message]:
+        return [make_message(f"why-{code}", **args) for code in codes]
+
     if group.phase is GroupPhase.BLOCKED:
         return [make_message("group-blocked", **args)]
     if group.phase is GroupPhase.SUSPENDED:
         return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
-        stop_errors = (
-            [make_message("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
-        )
-        return [
-            *stop_errors,
-            make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
-        ]
+        stopping = make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)
+        if any(member.stop_failures for member in group.lifecycle.resources):
+            return [make_message("why-stop-fails", **args), stopping]
+        return [stopping]
     pending = explain_pending_change(state, group, now_ns)
     if group.donors or group.is_removed:
         return pending
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
     pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
-    if group.is_owner:
-        code = choose_placement(state, group, now_ns).code
-        waits = (
-            group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) or group.lifecycle.needs_recovery
-        )
-        if waits and state.is_enabled(group.name):
-            code = controller.find_exclusion_blocker(state, group, now_ns) or code
-        reasons = [*pending, *([make_message(f"why-{code}", **args)] if code else []), *pin]
-        if group.decision == "O7":
-            reasons.append(make_message("why-alone-no-ping-target", **args))
-        return reasons
+    if not group.is_owner:
+        return [*explain(_list_standby_codes(state, group, location, now_ns)), *pending, *pin]
+    reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]
+    if group.decision == "O7":
+        reasons.append(make_message("why-alone-no-ping-target", **args))
+    return reasons
+
+
+def _list_owner_codes(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return why this node owns the group or, if it still waits to start it, what it waits for."""
+    code = choose_placement(state, group, now_ns).code
+    waits = group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) or group.lifecycle.needs_recovery
+    if waits and state.is_enabled(group.name):
+        code = controller.find_exclusion_blocker(state, group, now_ns) or code
+    return [code] if code else []
+
+
+def _list_standby_codes(state: EngineState, group: Group, location: str, now_ns: int) -> list[str]:
+    """Return why this node does not run the group, and whether another node could not start it."""
     code = explain_not_running(state, group, now_ns)
-    if not code and location in state.peers:
-        code = (
-            "pinned"
-            if state.pinned_node(group.name) == location
-            else eligibility.find_local_blocker(state, group, now_ns)
-        )
-    if code == Blocker.WITNESS and location in state.peers:
-        code = ""  # nobody expects the group here
+    if location in state.peers:
+        if not code and state.pinned_node(group.name) == location:
+            code = "pinned"
+        code = code or eligibility.find_local_blocker(state, group, now_ns)
+        if code == Blocker.WITNESS:
+            code = ""  # nobody expects the group here
     codes = [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
     if any(refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")
-    return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pending, *pin]
+    return list(dict.fromkeys(codes))
 
 
 def explain_leader_checks(group: Group) -> list[Message]:

@@ -149,45 +149,56 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
     if peer is None:
         connectivities = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
         failures = sum(m.failures for g in state.groups.values() for m in g.lifecycle.resources)
+        unverified = list(_unverified_checks(state, inputs, now_ns))
+        incarnation = inputs.incarnation
+        release = __version__
+        digest = state.config.digest()
+        version = state.config.version
+        proposal = state.config_sync.proposal
     else:
         connectivities = [report.connectivity for report in peer.report.groups] if node_state != "offline" else []
         failures = sum(report.failed for report in peer.report.groups)
-    worst = max(connectivities, key=lambda c: (c is Connectivity.FAILED, c), default=Connectivity.NONE)
-    reasons = []
-    override = state.overrides.get("mode", name)
-    if node_state == "standby" and override is not None:
-        code = "standby-because" if override.reason else "standby-by"
-        reasons.append(make_message(code, by=override.by or "-", reason=override.reason))
-    if peer is not None and peer.left:
-        reasons.append(make_message("node-stopped", node=name))
-    if peer is not None and contact is PeerState.LOST and state.is_known_off(peer):
-        reasons.append(make_message("declared-off", node=name))
-    if peer is None:
-        unverified = list(_unverified_checks(state, inputs, now_ns))
-    else:
         # The flag does not say which check is pending, but the configuration may leave only one.
         code = "unverified-peer" if _has_optional_checks(state, inputs) else "unverified-disk"
         unverified = [make_message(code, node=name)] if AlarmFlag.UNVERIFIED in get_peer_flags(peer, now_ns) else []
-    version = state.config.version if peer is None else peer.report.config_version
-    proposal = state.config_sync.proposal if peer is None else peer.report.proposal
+        incarnation = peer.incarnation
+        release = peer.report.release
+        digest = peer.report.config_digest
+        version = peer.report.config_version
+        proposal = peer.report.proposal
+    worst = max(connectivities, key=lambda c: (c is Connectivity.FAILED, c), default=Connectivity.NONE)
     return NodeStatus(
         name=name,
         state=node_state,
         alarms=alarms,
         unverified=unverified,
         contact="self" if peer is None else contact.value,
-        incarnation=inputs.incarnation if peer is None else peer.incarnation,
-        version=__version__ if peer is None else peer.report.release,
-        reasons=reasons,
+        incarnation=incarnation,
+        version=release,
+        reasons=list(_explain_node(state, name, node_state, contact)),
         failures=failures,
         connectivity=CONNECTIVITY_LABELS[worst],
         unreachable=inputs.unreachable.get(name),
         addresses=inputs.addresses.get(name, []),
-        config_digest=f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
+        config_digest=f"{digest:08x}",
         config_version=VersionRef(number=version.number, digest=version.digest) if version.number else None,
         edited_files=proposal.digest,
         witness=name in state.config.witnesses,
     )
+
+
+def _explain_node(state: EngineState, name: str, node_state: NodeState, contact: PeerState) -> Iterator[Message]:
+    override = state.overrides.get("mode", name)
+    if node_state == "standby" and override is not None:
+        code = "standby-because" if override.reason else "standby-by"
+        yield make_message(code, by=override.by or "-", reason=override.reason)
+    peer = state.peers.get(name)
+    if peer is None:
+        return
+    if peer.left:
+        yield make_message("node-stopped", node=name)
+    if contact is PeerState.LOST and state.is_known_off(peer):
+        yield make_message("declared-off", node=name)
 
 
 def _get_node_state(state: EngineState, name: str, contact: PeerState) -> NodeState:
@@ -302,21 +313,11 @@ def _build_group(
     since = to_unix_time(group.lifecycle.up_since_ns or group.lifecycle.since_ns, now_ns)
     if holder in state.peers:
         since = None if run_state == "unknown" else inputs.uptimes.get_remote_since(holder, group.wire_id)
-    resources = [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources]
-    if uptime := inputs.uptimes.local.get(group.name):
-        if (run_state, holder) == ("started", state.node_name) or group.stays_up:
-            since = uptime.since or since
-        # A resource keeps its uptime while another one of the group is down.
-        for index, resource in enumerate(resources):
-            if (resource.state, resource.node) == ("started", state.node_name) and resource.name in uptime.resources:
-                resources[index] = replace(resource, since=uptime.resources[resource.name])
-    is_doubtful = holder in state.peers and definition_differs(state.peers[holder], group)
-    active_names = {resource.name for resource in definition.resources}
-    resources += (
-        _build_disabled_resource(item, "unknown" if is_doubtful else "stopped")
-        for item in definition.disabled
-        if item.name not in active_names
-    )
+    resources = _build_resources(state, group, holder, since, inputs, now_ns)
+    uptime = inputs.uptimes.local.get(group.name)
+    runs_here = run_state == "started" and holder == state.node_name
+    if uptime and (runs_here or group.stays_up):
+        since = uptime.since or since
     status = GroupStatus(
         name=group.name,
         title=definition.title,
@@ -337,13 +338,41 @@ def _build_group(
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
     )
-    if stage := get_maintenance_stage(state, group, now_ns):
-        code, args = describe_maintenance(state, group, now_ns)
-        reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
-        status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
-        if group.frozen and stage != "pending":
-            status = replace(status, state="maintenance", node=holder or None)
+    return _apply_maintenance(status, state, group, holder, now_ns)
+
+
+def _apply_maintenance(status: GroupStatus, state: EngineState, group: Group, holder: str, now_ns: int) -> GroupStatus:
+    """Return the status as it is shown while the group is in maintenance, if it is."""
+    stage = get_maintenance_stage(state, group, now_ns)
+    if not stage:
+        return status
+    code, args = describe_maintenance(state, group, now_ns)
+    reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
+    status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
+    if group.frozen and stage != "pending":
+        return replace(status, state="maintenance", node=holder or None)
     return status
+
+
+def _build_resources(
+    state: EngineState, group: Group, holder: str, since: float | None, inputs: StatusInputs, now_ns: int
+) -> list[ResourceStatus]:
+    """Return the status of a group's resources, with the disabled ones last."""
+    resources = []
+    uptime = inputs.uptimes.local.get(group.name)
+    for member in group.lifecycle.resources:
+        resource = _build_resource(state, group, member, holder, since, now_ns)
+        runs_here = resource.state == "started" and resource.node == state.node_name
+        # A resource keeps its uptime while another one of the group is down.
+        if runs_here and uptime and resource.name in uptime.resources:
+            resource = replace(resource, since=uptime.resources[resource.name])
+        resources.append(resource)
+    is_doubtful = holder in state.peers and definition_differs(state.peers[holder], group)
+    active_names = {resource.name for resource in group.definition.resources}
+    for item in group.definition.disabled:
+        if item.name not in active_names:
+            resources.append(_build_disabled_resource(item, "unknown" if is_doubtful else "stopped"))
+    return resources
 
 
 def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, CheckState]:
