@@ -109,14 +109,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     args = build_parser().parse_args(raw_args)
     interactive = sys.stdin.isatty() and sys.stdout.isatty() and not args.once and not args.json
     if args.demo is not None:
-        if args.demo not in SCENARIOS:
-            print(format_message("tui-demo-scenarios", scenario=args.demo, known=", ".join(SCENARIOS)), file=sys.stderr)
-            return 2
-        if args.engine == "pacemaker" and not interactive:
-            print(format_message("tui-demo-pacemaker-once"), file=sys.stderr)
-            return 2
-        if args.engine == "pacemaker" and (os.geteuid() != 0 or shutil.which("pacemakerd") is None):
-            print(format_message("tui-demo-pacemaker"), file=sys.stderr)
+        if error := _check_demo(args, interactive=interactive):
+            print(error, file=sys.stderr)
             return 2
         if not interactive:
             json_args = ["--json"] if args.json else []
@@ -131,16 +125,39 @@ def main(argv: Sequence[str] | None = None) -> int:
         from hbtui import text_mode
 
         return text_mode.run(targets, args.json)
+    if error := _check_terminal():
+        print(error, file=sys.stderr)
+        return 2
+    return _run_tui(args, raw_args, targets)
+
+
+def _check_demo(args: argparse.Namespace, *, interactive: bool) -> str:
+    """Return why the requested demo cannot run, or ""."""
+    if args.demo not in SCENARIOS:
+        return format_message("tui-demo-scenarios", scenario=args.demo, known=", ".join(SCENARIOS))
+    if args.engine != "pacemaker":
+        return ""
+    if not interactive:
+        return format_message("tui-demo-pacemaker-once")
+    if os.geteuid() != 0 or shutil.which("pacemakerd") is None:
+        return format_message("tui-demo-pacemaker")
+    return ""
+
+
+def _check_terminal() -> str:
+    """Return why the TUI cannot use the terminal, or ""."""
+    term = os.environ.get("TERM", "")
+    if term in ("", "dumb", "unknown"):
+        return format_message("tui-dumb-terminal", term=term or '""')
+    if _is_in_background():
+        return format_message("tui-background")
+    return ""
+
+
+def _run_tui(args: argparse.Namespace, raw_args: Sequence[str], targets: list[str]) -> int:
     from hbtui.views.glyphs import select_glyphs
 
     glyphs = select_glyphs("ascii" if args.ascii else "auto", sys.stdout.encoding)
-    term = os.environ.get("TERM", "")
-    if term in ("", "dumb", "unknown"):
-        print(format_message("tui-dumb-terminal", term=term or '""'), file=sys.stderr)
-        return 2
-    if _is_in_background():
-        print(format_message("tui-background"), file=sys.stderr)
-        return 2
     logging.getLogger().addHandler(logging.NullHandler())  # keep libraries' log messages off the screen
     from hbcore.api.client.public import ControlError, parse_target
     from hbcore.api.schema.base import Role

@@ -262,7 +262,9 @@ def _list_serving(placements: Sequence[CloneInstance]) -> Sequence[CloneInstance
     return [placement for placement in placements if placement.role == "promoted"] or placements
 
 
-def _assess_instances(group: GroupStatus, item: Element, context: ResourceContext, *, is_enabled: bool) -> tuple[GroupStatus, list[Alarm]]:
+def _assess_instances(
+    group: GroupStatus, item: Element, context: ResourceContext, *, is_enabled: bool
+) -> tuple[GroupStatus, list[Alarm]]:
     """Add the reasons to the status of a clone or bundle, and return it with its alarms.
 
     It is blocked if it should have a primary and has none.

@@ -5,8 +5,9 @@ If a node's view is unavailable, the page shows the reason and never guesses.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 
+from msgspec import Struct
 from rich.cells import cell_len
 
 from hbcore.api.client.public import (
@@ -30,6 +31,7 @@ from hbtui.views import formatting
 from hbtui.views.glyphs import CONTACT_STYLES
 from hbtui.views.headline import get_marker
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since
+from hbtui.views.sparkline import TextRun
 
 Lines = list[Cell]
 COLUMNS = (Column("INCIDENT", 0), Column("AGE", 6))  # 80 columns leave no room for more beside the longest title
@@ -149,6 +151,22 @@ def _render_dual_run(dual_run: DualRun, short_names: Mapping[str, str], clock_of
     return [cell(text, "warn"), *([cell(format_message("tui-split-brain-data"))] if dual_run.group.exclusive else [])]
 
 
+class _MatrixLayout(Struct, frozen=True):
+    """What all lines of the matrix have in common.
+
+    Attributes:
+        widths: The width of each node's column, including the gap after it.
+        sides: The letter of each node's partition; empty unless there are several partitions.
+        has_votes: The cluster uses majority voting.
+        conflicting_groups: The groups that are confirmed to run twice.
+    """
+
+    widths: Mapping[str, int]
+    sides: Mapping[str, str]
+    has_votes: bool
+    conflicting_groups: Set[str]
+
+
 def render_matrix(
     status: ClusterStatus,
     views: Mapping[str, NodeView],
@@ -161,73 +179,73 @@ def render_matrix(
 
     `errors` has the reason why a node is not connected.
     """
-    names = [node.name for node in status.nodes]
+    names = {node.name: short_names.get(node.name, node.name) for node in status.nodes}
     partitions = find_partitions(list(views.values()), contradictions)
     letters = {node: chr(ord("A") + number) for number, partition in enumerate(partitions) for node in partition.nodes}
-    titles = {node: format_message("tui-node-view-title", node=short_names.get(node, node)) for node in names}
-    title_width = max(cell_len(text) for text in titles.values())
-    widths = {node: max(7, cell_len(short_names.get(node, node))) for node in names}
-    header = [(" " * (title_width + 2), "muted")]
-    header += [(short_names.get(node, node).ljust(widths[node] + 2), "muted") for node in names]
-    has_sides, has_votes = len(partitions) > 1, status.quorum.mode != "two-node"
-    if has_sides or has_votes:
-        header.append((pad(format_message("tui-node-view-side" if has_sides else "tui-node-view-votes"), 7), "muted"))
-    lines: Lines = [(*header, (format_message("tui-node-view-header"), "muted"))]
-    conflicting_groups = {
-        contradiction.group
-        for contradiction in contradictions
-        if contradiction.confirmed and contradiction.kind == "owners"
-    }
-    for node in names:
-        runs = [(pad(titles[node], title_width + 2), "strong")]
+    layout = _MatrixLayout(
+        widths={node: max(7, cell_len(name)) + 2 for node, name in names.items()},
+        sides=letters if len(partitions) > 1 else {},
+        has_votes=status.quorum.mode != "two-node",
+        conflicting_groups={item.group for item in contradictions if item.confirmed and item.kind == "owners"},
+    )
+    titles = {node: format_message("tui-node-view-title", node=name) for node, name in names.items()}
+    title_width = max(map(cell_len, titles.values())) + 2
+    lines: Lines = [((" " * title_width, "muted"), *_render_matrix_header(names, layout))]
+    hints: Lines = []
+    for node, name in names.items():
+        title = (pad(titles[node], title_width), "strong")
         view = views.get(node)
+        if view is not None and not _is_overdue(view, now):
+            lines.append((title, *_render_current_view(node, view, layout, now)))
+            continue
         if view is None:
-            reason = errors.get(node, "")
-            lines.append(
-                (
-                    *runs,
-                    (
-                        format_message(
-                            "tui-node-view-no-data", reason=formatting.shorten_node_names(reason, short_names) or "-"
-                        ),
-                        "muted",
-                    ),
-                )
-            )
-            continue
-        age = formatting.format_age(now - view.received_at)
-        active_groups = {
-            group.name: group.display_name for group in view.status.groups if group.name in view.active_since
-        }
-        if _is_overdue(view, now):
-            runs.append((format_message("tui-node-view-stale", age=age), "warn"))
-            if active_groups:
-                text = format_message("tui-node-view-last-groups", groups=" ".join(active_groups.values()))
-                runs.append((f" ({text})", "muted" if conflicting_groups.isdisjoint(active_groups) else "bad"))
-            lines.append(tuple(runs))
-            continue
-        for other in names:
-            tone, label = (
-                ("muted", "self") if other == node else CONTACT_STYLES.get(view.contact.get(other, ""), ("muted", "-"))
-            )
-            runs.append((pad(_(label), widths[other] + 2), tone))
+            reason = formatting.shorten_node_names(errors.get(node, ""), short_names) or "-"
+            lines.append((title, (format_message("tui-node-view-no-data", reason=reason), "muted")))
+        else:
+            lines.append((title, *_render_overdue_view(view, layout, now)))
+        if any(other.contact.get(node) == "lost" for other in views.values()):
+            hints.append(((format_message("tui-node-view-hint", node=name), "warn"),))
+    return [*lines, *hints]
+
+
+def _render_matrix_header(short_names: Mapping[str, str], layout: _MatrixLayout) -> Iterator[TextRun]:
+    for node, width in layout.widths.items():
+        yield short_names[node].ljust(width), "muted"
+    if layout.sides or layout.has_votes:
+        yield pad(format_message("tui-node-view-side" if layout.sides else "tui-node-view-votes"), 7), "muted"
+    yield format_message("tui-node-view-header"), "muted"
+
+
+def _render_current_view(node: str, view: NodeView, layout: _MatrixLayout, now: float) -> Iterator[TextRun]:
+    for other, width in layout.widths.items():
+        if other == node:
+            tone, label = "muted", "self"
+        else:
+            tone, label = CONTACT_STYLES.get(view.contact.get(other, ""), ("muted", "-"))
+        yield pad(_(label), width), tone
+    if layout.sides or layout.has_votes:
         quorum = view.status.quorum
-        partition_label = f"{letters.get(node, '-')} " if has_sides else ""
-        votes = f"{quorum.votes}/{quorum.expected}" if has_votes else ""
-        if has_sides or has_votes:
-            runs.append((f"{partition_label}{votes}".ljust(7), "muted" if quorum.quorate else "bad"))
-        runs.append((age.ljust(7), "muted"))
-        group_runs = [
-            (f"{display_name} ", "bad" if name in conflicting_groups else "text")
-            for name, display_name in active_groups.items()
-        ]
-        lines.append((*runs, *(group_runs or [("-", "muted")])))
-    stale_nodes = [node for node in names if node not in views or _is_overdue(views[node], now)]
-    lost_nodes = [node for node in stale_nodes if any(view.contact.get(node) == "lost" for view in views.values())]
-    return [
-        *lines,
-        *(((format_message("tui-node-view-hint", node=short_names.get(node, node)), "warn"),) for node in lost_nodes),
-    ]
+        side = f"{layout.sides.get(node, '-')} " if layout.sides else ""
+        votes = f"{quorum.votes}/{quorum.expected}" if layout.has_votes else ""
+        yield f"{side}{votes}".ljust(7), "muted" if quorum.quorate else "bad"
+    yield formatting.format_age(now - view.received_at).ljust(7), "muted"
+    groups = _collect_active_groups(view)
+    for name, display_name in groups.items():
+        yield f"{display_name} ", "bad" if name in layout.conflicting_groups else "text"
+    if not groups:
+        yield "-", "muted"
+
+
+def _render_overdue_view(view: NodeView, layout: _MatrixLayout, now: float) -> Iterator[TextRun]:
+    yield format_message("tui-node-view-stale", age=formatting.format_age(now - view.received_at)), "warn"
+    if groups := _collect_active_groups(view):
+        text = format_message("tui-node-view-last-groups", groups=" ".join(groups.values()))
+        yield f" ({text})", "muted" if layout.conflicting_groups.isdisjoint(groups) else "bad"
+
+
+def _collect_active_groups(view: NodeView) -> dict[str, str]:
+    """Return the display names of the groups that the node runs, by name."""
+    return {group.name: group.display_name for group in view.status.groups if group.name in view.active_since}
 
 
 def _is_overdue(view: NodeView, now: float) -> bool:

@@ -67,27 +67,34 @@ def list_entries(
     status: ClusterStatus, statuses: Mapping[str, ClusterStatus], info: FencingInfo | None
 ) -> list[FenceEntry]:
     """Return the entries of all nodes. `statuses` holds each node's own status, by name."""
-    reports: dict[str, dict[str, list[FenceDeviceStatus]]] = {}  # by fenced node, then by reporting node
-    for reporter, reported in {**statuses, status.node: status}.items():
-        for device in reported.fence_devices:
-            reports.setdefault(device.node, {}).setdefault(reporter, []).append(device)
     entries = []
     for node in (node.name for node in status.nodes):
-        agents = [device.agent for device in reports.get(node, {}).get(status.node, ())]
+        agents = [device.agent for device in status.fence_devices if device.node == node]
         configured = [device for device in info.devices if device.node == node] if info else []
         is_loaded = [device.agent for device in configured] == agents  # the files may be ahead of the daemon
         if not agents:
             entries.append(FenceEntry(node, 0, info.methods.get(node, "") if info and is_loaded else ""))
+        reports = _collect_reports(node, agents, {**statuses, status.node: status})
         for index, agent in enumerate(agents):
-            checks = [
-                PeriodicCheck(reporter, max(0.0, statuses.get(reporter, status).at - checked_at), devices[index].error)
-                for reporter, devices in reports[node].items()
-                if reporter != node  # a node never fences itself
-                and [device.agent for device in devices] == agents
-                and (checked_at := devices[index].checked_at)
-            ]
+            checks = []
+            for reporter, devices in reports.items():
+                if checked_at := devices[index].checked_at:
+                    age_s = max(0.0, statuses.get(reporter, status).at - checked_at)
+                    checks.append(PeriodicCheck(reporter, age_s, devices[index].error))
             entries.append(FenceEntry(node, index, "device", agent, configured[index] if is_loaded else None, checks))
     return entries
+
+
+def _collect_reports(
+    node: str, agents: list[str], statuses: Mapping[str, ClusterStatus]
+) -> dict[str, list[FenceDeviceStatus]]:
+    """Return the devices that fence `node`, as reported by each other node that has the same `agents` for it."""
+    reports = {}
+    for reporter, status in statuses.items():
+        devices = [device for device in status.fence_devices if device.node == node]
+        if reporter != node and [device.agent for device in devices] == agents:  # a node never fences itself
+            reports[reporter] = devices
+    return reports
 
 
 def summarize_test(checks: Sequence[FenceCheck]) -> tuple[bool, str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import isinf
 
+from msgspec import Struct
 from msgspec.structs import replace
 from rich.cells import set_cell_size
 
@@ -20,7 +21,7 @@ from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.data.store import STALE_AFTER_S, StatusSource
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
-from hbtui.views.rows import Cell
+from hbtui.views.rows import Cell, cell
 from hbtui.views.sparkline import TextRun
 
 _HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
@@ -114,28 +115,46 @@ def render_top_line(
         alarms: The alarms from comparing the nodes, which affect the verdict.
     """
     status = current.status
-    state, fresh = _evaluate_state(current, now, alarms), current.is_fresh(now)
-    # Each part has a priority, and the highest number is dropped first. Those with 0 are always kept.
-    left: list[tuple[int, Cell]] = [(0, ((f" {format_message(f'tui-health-{state}')} ", _BADGE_TONES[state]),))]
-    right: list[tuple[int, Cell]] = []
+    state = _evaluate_state(current, now, alarms)
+    fresh = current.is_fresh(now)
+    left = [_Part(0, cell(f" {format_message(f'tui-health-{state}')} ", _BADGE_TONES[state]))]
+    right = []
     if not fresh or current.age(now) >= SHOW_AGE_AFTER_S:
         text, tone = describe_freshness(current, now)
-        right.append((5, ((text, "muted"), ("  ", "text"))) if fresh else (0, ((text, tone), (" ", "text"))))
+        if fresh:
+            right.append(_Part(5, ((text, "muted"), ("  ", "text"))))
+        else:
+            right.append(_Part(0, ((text, tone), (" ", "text"))))
     if status is not None:
-        left.append((1, ((" " + truncate(status.cluster, max(12, width // 5), glyphs), "strong"),)))
+        left.append(_Part(1, cell(" " + truncate(status.cluster, max(12, width // 5), glyphs), "strong")))
         if fresh and (applying := format_applying(status)):
-            left.append((1, ((f"   {applying}", "text"),)))
-        left += zip((3, 4, 2 if fresh else 6), _render_counts(status, fresh=fresh), strict=True)
-        node = formatting.build_short_names([node.name for node in status.nodes]).get(current.name, current.name)
+            left.append(_Part(1, cell(f"   {applying}")))
+        nodes, groups, quorum = _render_counts(status, fresh=fresh)
+        left += [_Part(3, nodes), _Part(4, groups), _Part(2 if fresh else 6, quorum)]
         if current.role != "admin":
-            right.append((2, ((format_message(f"tui-role-{current.role}") + "  ", "calm"),)))
-        right.append((2, ((format_message("tui-via", node=node) + " ", "muted"),)))
-    right.append((7, ((f" {format_time(wall_time)[:5]} ", "muted"),)))
-    for __, part in sorted((item for item in (*left, *right) if item[0]), key=lambda item: -item[0]):
-        if sum(line_width(runs) for __, runs in (*left, *right)) + MIN_GAP_WIDTH <= width:
+            right.append(_Part(2, cell(format_message(f"tui-role-{current.role}") + "  ", "calm")))
+        node = formatting.build_short_names([node.name for node in status.nodes]).get(current.name, current.name)
+        right.append(_Part(2, cell(format_message("tui-via", node=node) + " ", "muted")))
+    right.append(_Part(7, cell(f" {format_time(wall_time)[:5]} ", "muted")))
+    return _fit_parts(left, right, width)
+
+
+class _Part(Struct, frozen=True, eq=False):
+    """A part of the top line. The highest `drop_rank` is dropped first, and a part with 0 is always kept."""
+
+    drop_rank: int
+    runs: Cell
+
+
+def _fit_parts(left: Sequence[_Part], right: Sequence[_Part], width: int) -> Cell:
+    """Align parts to both edges of a line, dropping some until the rest fit."""
+    kept = [*left, *right]
+    for part in sorted(kept, key=lambda part: -part.drop_rank):
+        if not part.drop_rank or sum(line_width(item.runs) for item in kept) + MIN_GAP_WIDTH <= width:
             break
-        left, right = ([item for item in side if item[1] is not part] for side in (left, right))
-    left_runs, right_runs = (tuple(run for __, runs in side for run in runs) for side in (left, right))
+        kept.remove(part)
+    left_runs = tuple(run for part in left if part in kept for run in part.runs)
+    right_runs = tuple(run for part in right if part in kept for run in part.runs)
     return justify(left_runs, right_runs, width)
 
 
@@ -148,24 +167,34 @@ def is_group_up(group: GroupStatus) -> bool:
 
 def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
     """Return the parts of the top line for nodes, groups and quorum. Without `fresh` data, they show "?"."""
-    online, up = sum(node.state == "online" for node in status.nodes), sum(map(is_group_up, status.groups))
-    missing = any(
-        group.target_state == "started" and group.state not in ("started", "maintenance") for group in status.groups
-    )
-    group_tone = "bad" if any(group.is_down for group in status.groups) else "warn" if missing else "text"
-    quorum = status.quorum
-    quorum_tone = "bad" if not quorum.quorate else "text" if quorum.votes >= quorum.expected else "warn"
-    counts = (
-        (_("nodes"), online, len(status.nodes), "text" if online == len(status.nodes) else "warn"),
-        (_("groups"), up, len(status.groups), group_tone),
-    )
+    online = sum(node.state == "online" for node in status.nodes)
+    node_tone = "text" if online == len(status.nodes) else "warn"
+    up = sum(map(is_group_up, status.groups))
     return [
-        *(
-            ((f"   {label} ", "muted"), (f"{count}/{total}", tone) if fresh else (f"?/{total}", "muted"))
-            for label, count, total, tone in counts
-        ),
-        ((f"   {format_quorum(status)}", quorum_tone) if fresh else (f"   {_('quorum')} ?", "muted"),),
+        _render_count(_("nodes"), online, len(status.nodes), node_tone, fresh=fresh),
+        _render_count(_("groups"), up, len(status.groups), _choose_group_tone(status.groups), fresh=fresh),
+        _render_quorum(status) if fresh else cell(f"   {_('quorum')} ?", "muted"),
     ]
+
+
+def _render_count(label: str, count: int, total: int, tone: str, *, fresh: bool) -> Cell:
+    value = (f"{count}/{total}", tone) if fresh else (f"?/{total}", "muted")
+    return (f"   {label} ", "muted"), value
+
+
+def _choose_group_tone(groups: Sequence[GroupStatus]) -> str:
+    if any(group.is_down for group in groups):
+        return "bad"
+    if any(group.target_state == "started" and group.state not in ("started", "maintenance") for group in groups):
+        return "warn"
+    return "text"
+
+
+def _render_quorum(status: ClusterStatus) -> Cell:
+    text = f"   {format_quorum(status)}"
+    if not status.quorum.quorate:
+        return cell(text, "bad")
+    return cell(text, "text" if status.quorum.votes >= status.quorum.expected else "warn")
 
 
 def render_history_line(status: ClusterStatus, live_health: str, wall_time: float, width: int) -> Cell:

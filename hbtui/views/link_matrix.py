@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from hbcore.api.schema.status import ClusterStatus, LinkStatus
-from hbtui.data.latency_history import LatencyHistory, link_key
+from hbtui.data.latency_history import LatencyHistory, SampleSeries, link_key
 from hbtui.views import formatting
 from hbtui.views.glyphs import LINK_STYLES, Glyphs, get_state_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds
@@ -65,33 +65,43 @@ def build_rows(statuses: StatusByNode, latencies: LatencyHistory, view: ViewCont
     """Return a row for each node, matching the columns of `build_columns`."""
     short_names = collect_node_names(statuses)
     show_latency = len(build_columns(statuses, view.width)) > 2 or len(short_names) < 2
-    rows = []
     max_links = _max_links_per_peer(statuses)
     sparkline_width = _fit_sparklines(statuses, view.width)
+    rows = []
     for number, (node, short_name) in enumerate(short_names.items(), 1):
         status = statuses.get(node)
         links: dict[str, list[LinkStatus]] = {}
         for link in status.links if status else ():
             links.setdefault(link.peer, []).append(link)
-        cells = [_render_link_marks(node, peer, links.get(peer, []), status, view.glyphs) for peer in short_names]
-        name: Cell = ((short_name if show_latency else f"{number:>2} {short_name}", "strong"),)
-        if show_latency:
-            series, wide_cells = latencies.for_node(node), []
-            for marks, peer in zip(cells, short_names, strict=True):
-                best = best_link(links.get(peer, []))
-                rtt = formatting.format_latency(best.rtt_ms if best else None) if peer in links else ""
-                samples = series.get(link_key(best)) if best and sparkline_width else None
-                sparkline = (
-                    render_sparkline(samples.recent(view.now, sparkline_width), view.glyphs, *get_thresholds(status))
-                    if samples and status
-                    else ()
-                )
-                wide_cells.append((*marks, (f" {rtt:<{LATENCY_WIDTH}}", "text"), *sparkline))
-            rows.append(Row(f"node:{node}", (name, *wide_cells)))
-        else:
-            line = tuple(run for marks in cells for run in (*marks, (" " * (max_links - len(marks)), "text")))
-            rows.append(Row(f"node:{node}", (name, line)))
+        marks = {peer: _render_link_marks(node, peer, links.get(peer, []), status, view.glyphs) for peer in short_names}
+        if not show_latency:
+            line = tuple(run for runs in marks.values() for run in (*runs, (" " * (max_links - len(runs)), "text")))
+            rows.append(Row(f"node:{node}", (((f"{number:>2} {short_name}", "strong"),), line)))
+            continue
+        series = latencies.for_node(node)
+        cells: list[Cell] = [((short_name, "strong"),)]
+        for peer in short_names:
+            latency = _render_latency(links.get(peer, []), series, status, sparkline_width, view)
+            cells.append((*marks[peer], *latency))
+        rows.append(Row(f"node:{node}", tuple(cells)))
     return rows
+
+
+def _render_latency(
+    links: Sequence[LinkStatus],
+    series: Mapping[str, SampleSeries],
+    status: ClusterStatus | None,
+    sparkline_width: int,
+    view: ViewContext,
+) -> Cell:
+    """Return the round-trip time of the best of the links to one peer and, if there is room, its history."""
+    best = best_link(links)
+    rtt = formatting.format_latency(best.rtt_ms if best else None) if links else ""
+    text = (f" {rtt:<{LATENCY_WIDTH}}", "text")
+    samples = series.get(link_key(best)) if best and sparkline_width else None
+    if not samples or not status:
+        return (text,)
+    return text, *render_sparkline(samples.recent(view.now, sparkline_width), view.glyphs, *get_thresholds(status))
 
 
 def _render_link_marks(

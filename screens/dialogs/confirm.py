@@ -361,46 +361,40 @@ class ConfirmDialog(ModalScreen[bool]):
         return lines
 
     def render_impact(self, width: int) -> list[Cell]:
-        model, preview, command = self.model, self.operation.preview, self.operation.command
+        model = self.model
+        preview = self.operation.preview
+        if preview is None and not self.is_loading:
+            return wrap_runs(self.note, width)
         if preview is None:
-            code = "tui-plan-loading" if isinstance(command, Action) else "tui-change-validating"
-            return (
-                [((format_message(code, node=model.source.name), "muted"),)]
-                if self.is_loading
-                else wrap_runs(self.note, width)
-            )
+            code = "tui-plan-loading" if isinstance(self.operation.command, Action) else "tui-change-validating"
+            return [((format_message(code, node=model.source.name), "muted"),)]
         if preview.refusal is not None:
             text = format_message("tui-plan-refused", reason=model.shorten_names(preview.refusal.text))
             return wrap_runs(((text, "bad"),), width)
-        warnings = preview_view.list_warnings(preview, model)
         if isinstance(preview, ActionPlan) and preview.unchanged is not None:
             text = format_message("show-unchanged", text=model.shorten_names(preview.unchanged.text))
             return wrap_runs(((text, "text"),), width)
         if not preview.changed:
-            return [
-                ((format_message("tui-plan-nothing"), "text"),),
-                *preview_view.render_warnings(warnings, model, width),
-            ]
-        if self._warning:
-            warnings.insert(0, (self._warning, "warn"))
-        if isinstance(command, Action) and command.confirm_off:
-            warnings.insert(0, (format_message("tui-fence-why", node=command.node), "warn"))
-        if self.sent_at is not None:
-            warnings = [(text, "bad") for text in self.failure.details] if self.failure else []
-            warnings += [(text, "muted") for text in self.failure.notes] if self.failure else []
-        warning_lines = preview_view.render_warnings(warnings, model, width)
-        settings = (
-            preview_view.render_settings(preview, model.glyphs.arrow, width) if isinstance(preview, DraftResult) else []
-        )
-        render_changes = preview_view.render_changed_lines if model.is_pacemaker else preview_view.render_changed_files
-        changes = render_changes(preview, width) if isinstance(preview, DraftResult) else []
-        room = self.app.size.height - RESERVED_LINES - len(warning_lines) - len(settings) - len(changes[1:]) + 2
+            warnings = preview_view.render_warnings(preview_view.list_warnings(preview, model), model, width)
+            return [((format_message("tui-plan-nothing"), "text"),), *warnings]
+        return self._render_change(preview, width)
+
+    def _render_change(self, preview: ActionPlan | DraftResult, width: int) -> list[Cell]:
+        model = self.model
+        warnings = preview_view.render_warnings(self._list_warnings(preview), model, width)
+        settings: list[Cell] = []
+        changes: list[Cell] = []
+        if isinstance(preview, DraftResult):
+            settings = preview_view.render_settings(preview, model.glyphs.arrow, width)
+            render = preview_view.render_changed_lines if model.is_pacemaker else preview_view.render_changed_files
+            changes = render(preview, width)
+        room = self.app.size.height - RESERVED_LINES - len(warnings) - len(settings) - len(changes[1:]) + 2
         max_steps = None if self.shows_details else max(4, room)
         lines = [
             *preview_view.render_downtime(preview, model, width),
             *settings,
             *preview_view.render_steps(preview, model, width, max_steps, self.get_progress_mark),
-            *warning_lines,
+            *warnings,
             *changes,
         ]
         if self.shows_details:
@@ -408,6 +402,21 @@ class ConfirmDialog(ModalScreen[bool]):
             lines += [wrapped for line in diff for wrapped in wrap_runs(line, width) or [()]]
             lines += [(), *preview_view.render_command(preview.command, width, in_full=True)]
         return lines
+
+    def _list_warnings(self, preview: ActionPlan | DraftResult) -> list[tuple[str, str]]:
+        """Return each warning's text and tone. Once the command is sent, only the details of a failure are shown."""
+        if self.sent_at is not None:
+            if not self.failure:
+                return []
+            details = [(text, "bad") for text in self.failure.details]
+            return details + [(text, "muted") for text in self.failure.notes]
+        warnings = []
+        command = self.operation.command
+        if isinstance(command, Action) and command.confirm_off:
+            warnings.append((format_message("tui-fence-why", node=command.node), "warn"))
+        if self._warning:
+            warnings.append((self._warning, "warn"))
+        return warnings + preview_view.list_warnings(preview, self.model)
 
     def get_progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
         glyphs, status = self.model.glyphs, self.model.status

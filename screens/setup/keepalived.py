@@ -74,27 +74,39 @@ def build_destination_fields(hosts: str, *, is_remote: bool) -> list[FormField]:
 
 def render_import(result: ImportResult, glyphs: Glyphs) -> Iterator[Line]:
     """Yield the resulting groups, and every directive that has no exact equivalent, with its file and line."""
-    if result.plan is not None:
-        titles = (_("Group"), _("Preferred node"), _("Checks"), _("Hooks"), _("Virtual IP"))
-        rows = [[(title.upper(), "muted") for title in titles]]
-        for group in result.plan.groups:
-            addresses = " ".join(f"{address.ip}/{address.prefix}" for address in group.addresses)
-            checks = sum(planned.enabled for planned in group.checks)
-            cells = (group.prefer[0], f"{checks}/{len(group.checks)}" if group.checks else "-", len(group.hooks) or "-")
-            rows.append([(group.title, "strong"), *((str(cell), "text") for cell in (*cells, addresses))])
-        yield from build_table(rows)
-        for group in (group for group in result.plan.groups if group.services):
-            yield Line(format_message("tui-import-services", group=group.title, count=len(group.services)))
-        yield Line()
+    yield from _render_groups(result)
     for severity in ("error", "warning", "note"):
-        if problems := [problem for problem in result.problems if problem.severity == severity]:
+        problems = [problem for problem in result.problems if problem.severity == severity]
+        if problems:
             yield build_heading(format_message(f"tui-import-{severity}s", count=len(problems)))
+        state = SEVERITY_STATES.get(severity)
         for problem in problems:
-            file, line = problem.location.file, problem.location.line
-            location = f"{file}:{line}" if line else file
-            state = SEVERITY_STATES.get(severity)
+            location = problem.location.file
+            if problem.location.line:
+                location += f":{problem.location.line}"
             yield mark(glyphs, state, location) if state else Line(location, prefix=((f"{glyphs.dot} ", "muted"),))
             yield Line(format_message(problem.code, **dict(problem.args)), "muted", (("  ", "text"),))
+
+
+def _render_groups(result: ImportResult) -> Iterator[Line]:
+    if result.plan is None:
+        return
+    groups = result.plan.groups
+    titles = (_("Group"), _("Preferred node"), _("Checks"), _("Hooks"), _("Virtual IP"))
+    rows = [[(title.upper(), "muted") for title in titles]]
+    for group in groups:
+        enabled = sum(planned.enabled for planned in group.checks)
+        checks = f"{enabled}/{len(group.checks)}" if group.checks else "-"
+        hooks = str(len(group.hooks) or "-")
+        addresses = " ".join(f"{address.ip}/{address.prefix}" for address in group.addresses)
+        rows.append(
+            [(group.title, "strong"), *((text, "text") for text in (group.prefer[0], checks, hooks, addresses))]
+        )
+    yield from build_table(rows)
+    for group in groups:
+        if group.services:
+            yield Line(format_message("tui-import-services", group=group.title, count=len(group.services)))
+    yield Line()
 
 
 def render_migration(result: ImportResult, holders: Sequence[str] | None) -> Iterator[Line]:

@@ -522,7 +522,12 @@ def _check_links(
 
 
 def _check_group_addresses(
-    config: ClusterConfig, group: GroupDef, devices: Sequence[str], subnets: Subnets, proc: Path, findings: ProblemReport
+    config: ClusterConfig,
+    group: GroupDef,
+    devices: Sequence[str],
+    subnets: Subnets,
+    proc: Path,
+    findings: ProblemReport,
 ) -> None:
     line = group.location.line
     unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches

@@ -230,7 +230,9 @@ def _choose_by_quorum(
 
 
 def _choose_by_connectivity(involved: Sequence[NodeView]) -> tuple[str, str] | None:
-    results = {view.node: node.connectivity for view in involved for node in view.status.nodes if node.name == view.node}
+    results = {
+        view.node: node.connectivity for view in involved for node in view.status.nodes if node.name == view.node
+    }
     connected = sorted(node for node, result in results.items() if result == "ok")
     if connected and "failed" in results.values():
         return connected[0], format_message("split-keep-ping", node=connected[0])

@@ -184,7 +184,9 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     if group.phase is GroupPhase.SUSPENDED:
         return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
-        stopping = make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)
+        stopping = make_message(
+            "stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args
+        )
         if any(member.stop_failures for member in group.lifecycle.resources):
             return [make_message("why-stop-fails", **args), stopping]
         return [stopping]
