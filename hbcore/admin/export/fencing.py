@@ -76,7 +76,7 @@ def add_devices(conversion: Conversion) -> dict[str, str]:
 
 
 def _add_levels(
-    conversion: Conversion, topology: Element, devices: Sequence[FenceDevice], first_delay_ns: int, *, powers_on: bool
+    conversion: Conversion, topology: Element, devices: list[FenceDevice], first_delay_ns: int, *, powers_on: bool
 ) -> None:
     """Add one node's devices and, if it has several, their levels. The first device waits for `first_delay_ns`."""
     node = devices[0].node
