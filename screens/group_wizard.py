@@ -24,6 +24,7 @@ from textual.widgets import Button
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
+from hbcore.api.requests.inventory import DescribeGroup, ListInventory
 from hbcore.api.schema.inventory import GroupConfigInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -236,7 +237,7 @@ class GroupWizard(ModalScreen[None]):
     async def load_inventory(self) -> None:
         try:
             client = self.model.get_client(self.model.source.target)
-            inventories = await client.get_inventory()
+            inventories = await client.query(ListInventory())
             self.catalog.add_inventories(inventories)
             self._inventory_loaded.set()  # only the search waits for the fence agents
             self.suggest_web_server()
@@ -486,7 +487,8 @@ class GroupWizard(ModalScreen[None]):
         if self.draft.config is None:
             return True
         try:
-            config = await self.model.get_client(self.model.source.target).get_group_config(self.draft.group)
+            client = self.model.get_client(self.model.source.target)
+            config = await client.query(DescribeGroup(group=self.draft.group))
         except ControlError as error:
             self.notice = str(error)
             self.paint()

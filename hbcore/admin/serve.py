@@ -3,10 +3,13 @@
 There are two entry points. Either backend runs `main` with the arguments BACKEND METHOD for each call, with the
 parameters on stdin and the reply on stdout. `hbctl stdio --direct` calls `serve_client`, which speaks the API's
 protocol itself and therefore needs no daemon.
+
+The Pacemaker backend also runs `main` for "agents" and "agent", which hbcored answers from its own catalog.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import sys
@@ -25,10 +28,13 @@ from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS, decode_params, lower_
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.registry import decode_request, load_request_types
 from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize_text
-from hbcore.api.schema.base import EmptyPayload, Role
+from hbcore.api.schema.agents import AgentDetails, AgentParams, AgentsParams
+from hbcore.api.schema.base import ApiStruct, EmptyPayload, Role
 from hbcore.api.schema.changes import ApplyParams, JobParams, JobStatus, QueryParams, RequestParams
 from hbcore.api.schema.protocol import API_VERSION, HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
 from hbcore.paths import get_config_dir, get_runtime_dir
+
+AGENT_TIMEOUT_S = 23.0  # below hbcore.pacemaker.backend.AGENT_TIMEOUT_S
 
 load_request_types()  # once in the fork server, instead of in each helper
 
@@ -104,21 +110,42 @@ def claim_standard_streams() -> tuple[BinaryIO, BinaryIO]:
     return reader, writer
 
 
+async def _query_pacemaker_agents(params: AgentsParams | AgentParams) -> list[str] | AgentDetails:
+    """List agents or describe one. It times out before the backend kills this process, to remove temporary files."""
+    from hbcore.admin import offline_agents  # slow to load
+    from hbcore.pacemaker import fence_agents
+
+    try:
+        async with asyncio.timeout(AGENT_TIMEOUT_S):
+            if isinstance(params, AgentsParams):
+                return await (fence_agents.list_agents() if params.fencing else offline_agents.list_agents(params.kind))
+            if params.name.startswith(fence_agents.CLASS_PREFIX):
+                return await fence_agents.describe_agent(params.name)
+            return await offline_agents.describe_agent(params.name)
+    except TimeoutError:
+        raise ControlError("config-request-timeout", seconds=f"{AGENT_TIMEOUT_S:g}") from None
+
+
+def _handle_daemon_call(backend: str, params: ApiStruct) -> Any:
+    if isinstance(params, AgentsParams | AgentParams):
+        return asyncio.run(_query_pacemaker_agents(params))
+    assert isinstance(params, RequestParams), "the method carries a request"
+    context = AdminContext(
+        config_dir=get_config_dir().absolute(),
+        is_pacemaker=backend == "pacemaker",
+        local_only=params.local_only,
+        user=params.by if isinstance(params, ApplyParams) else "",
+    )
+    return handle_request(params, context)
+
+
 def main() -> None:
     """Handle one call for a daemon, which has checked the caller's role and filled in `ApplyParams.by`."""
     backend, method = sys.argv[1:]
     reader, writer = claim_standard_streams()
     with contextlib.suppress(BrokenPipeError), reader, writer:  # the daemon may have been replaced
-        params = decode_params(method, reader.read())
-        assert isinstance(params, RequestParams), "the method carries a request"
-        context = AdminContext(
-            config_dir=get_config_dir().absolute(),
-            is_pacemaker=backend == "pacemaker",
-            local_only=params.local_only,
-            user=params.by if isinstance(params, ApplyParams) else "",
-        )
         try:
-            _send(writer, handle_request(params, context))
+            _send(writer, _handle_daemon_call(backend, decode_params(method, reader.read())))
         except ControlError as error:
             _send(writer, {"error": error.message})
 

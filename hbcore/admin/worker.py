@@ -1,4 +1,4 @@
-"""The helper process that serves the API's configuration requests for hbcored.
+"""The helper process that replicates hbcored's configuration: it lists, validates and stores versions.
 
 `hbcore.admin.fork_server` runs it, with the method as argument. It reads the parameters from stdin and writes the
 reply to stdout, both as JSON. A node that refuses a request leaves all its files unchanged.
@@ -18,7 +18,6 @@ from hbcore.admin.change import ha_cf_change, version_sync
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
-from hbcore.api.schema.inventory import GroupConfigParams, InventoryParams, NodeInventory
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
     ConfigVersionParams,
@@ -39,19 +38,19 @@ def main() -> int:
     config_dir, runtime_dir = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
     method, request = sys.argv[1], sys.stdin.buffer.read()
     if method == "catch-up":
-        write_reply(version_sync.synchronize(config_dir, runtime_dir, msgspec.json.decode(request, type=SyncRequest)))
+        _write_reply(version_sync.synchronize(config_dir, runtime_dir, msgspec.json.decode(request, type=SyncRequest)))
         return 0
     params = decode_params(method, request)
     try:
-        write_reply(_handle_request(VersionStore(config_dir), config_dir, params))
+        _write_reply(_handle_request(VersionStore(config_dir), config_dir, params))
     except ControlError as error:
-        write_reply({"error": error.message})
+        _write_reply({"error": error.message})
     except OSError as error:
-        write_reply({"error": version_sync.describe_write_error(error)})
+        _write_reply({"error": version_sync.describe_write_error(error)})
     return 0
 
 
-def write_reply(reply: Any) -> None:
+def _write_reply(reply: Any) -> None:
     """Write the reply to stdout as one line of JSON. A closed pipe is ignored, since the daemon may have exited."""
     with contextlib.suppress(BrokenPipeError), open(1, "wb", buffering=0, closefd=False) as out:
         out.write(msgspec.json.encode(reply) + b"\n")
@@ -60,13 +59,6 @@ def write_reply(reply: Any) -> None:
 def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
     store.complete_pending()
     match params:
-        case GroupConfigParams(group=name):
-            from hbcore.admin.dispatch import AdminContext
-            from hbcore.admin.groups.file_editor import read_group_definition  # slow to load
-
-            return read_group_definition(AdminContext(config_dir=config_dir), name)
-        case InventoryParams(local_only=local_only):
-            return survey_nodes(config_dir, local_only=local_only)
         case ConfigVersionParams(id=""):
             current = store.read_files()
             return ConfigVersionInfo(id="", digest=config_versions.compute_shared_digest(current), files=current)
@@ -91,15 +83,6 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             return list(map(version_sync.export_outline, _list_versions(store)))
         case _:
             return list(map(version_sync.version_to_api, _list_versions(store)))
-
-
-def survey_nodes(config_dir: Path, *, local_only: bool) -> list[NodeInventory]:
-    from hbcore.admin import inventory  # slow to load
-    from hbcore.admin.change.rollout import Rollout
-
-    rollout = None if local_only else Rollout.from_config_dir(config_dir)
-    node = rollout.local_node if rollout else os.environ.get("HBCORE_NODE", "")
-    return [inventory.survey_node(node, config_dir), *(rollout.survey_peers() if rollout else [])]
 
 
 def _list_versions(store: VersionStore) -> list[config_versions.StoredVersion]:

@@ -43,7 +43,6 @@ from hbcore.api.schema.changes import (
     RequestParams,
 )
 from hbcore.api.schema.events import ClusterEvent, EventsParams, HistoryParams, HistorySegment, RecoveryEventParams
-from hbcore.api.schema.inventory import GroupConfigInfo, GroupConfigParams, InventoryParams, NodeInventory
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
 from hbcore.api.schema.protocol import HelloParams, PingReply, ServerHello
 from hbcore.api.schema.replication import (
@@ -96,8 +95,6 @@ METHODS: dict[str, MethodSpec] = {
     "fence-peer": MethodSpec(ExclusionParams, ExclusionAnswer, "admin"),  # it can cause the peer to be fenced
     "journal": MethodSpec(JournalParams, JournalExcerpt, "admin"),  # a service may log its users' data
     # These require the admin role, because the configuration may contain passwords.
-    "inventory": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
-    "group-config": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
     "query": MethodSpec(QueryParams, Any, "admin", is_config=True),
     "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
     "apply": MethodSpec(ApplyParams, JobStatus, "admin", is_config=True),

@@ -83,7 +83,8 @@ MAX_SUBMITTED_ACTIONS = 1000
 
 IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
 REACTION_TIME_S = 3.0  # a cleanup or a transient attribute reaches the CIB only after its tool has returned
-WORKER_TIMEOUT_S, REQUEST_TIMEOUT_S = 25.0, 170.0  # below the timeouts in hbcore.api.client.connection
+AGENT_TIMEOUT_S = 25.0  # below hbcore.api.client.connection.CONFIG_TIMEOUT_S
+REQUEST_TIMEOUT_S = 170.0  # below hbcore.api.client.connection.REQUEST_TIMEOUT_S
 RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends within the client's PLAN_TIMEOUT_S
 
 ABILITIES = BackendCapabilities(
@@ -209,6 +210,8 @@ class PacemakerBackend:
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         if isinstance(params, JobParams):
             return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
+        if method not in REQUEST_METHODS:  # the others replicate the files of hbcored
+            raise ControlError("pcmk-unsupported-command")
         return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> ActionPlan:
@@ -505,11 +508,8 @@ async def _call_worker(method: str, params: ApiStruct) -> msgspec.Raw:
     Raises:
         ControlError: The helper reported an error or timed out.
     """
-    if method in REQUEST_METHODS:
-        argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
-    else:
-        argv = low_priority_argv("hbcore.admin.cib_worker", method)
-    timeout_s = REQUEST_TIMEOUT_S if method in REQUEST_METHODS else WORKER_TIMEOUT_S
+    argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
+    timeout_s = REQUEST_TIMEOUT_S if method in REQUEST_METHODS else AGENT_TIMEOUT_S
     try:
         return check_helper_reply(
             await call_helper(argv, msgspec.json.encode(params), timeout_s, keep_running=method == "apply")

@@ -6,6 +6,7 @@ from functools import partial
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.group import DeleteGroup
+from hbcore.api.requests.inventory import DescribeGroup
 from hbcore.api.requests.resource import RemoveResource
 from hbcore.messages import format_message
 from screens.base import BaseApp, UiAction
@@ -33,7 +34,7 @@ async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_che
 
     screen, store = app.screen, app.model.store
     try:
-        config = await app.model.get_client(app.model.source.target).get_group_config(group)
+        config = await app.model.get_client(app.model.source.target).query(DescribeGroup(group=group))
     except ControlError as error:
         app.notify(str(error), severity="warning", markup=False)
         return

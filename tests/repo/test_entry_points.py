@@ -19,7 +19,6 @@ PACKAGES = ("hbcore", "hbtui", "screens")
 
 # Every module that the product starts with `python -m`, directly or in a systemd unit that it writes.
 ENTRY_POINTS = {
-    "hbcore.admin.cib_worker",
     "hbcore.admin.fork_server",
     "hbcore.admin.serve",
     "hbcore.alerts.delivery",

@@ -13,11 +13,10 @@ from textual.widget import Widget
 
 from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
-from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.api.requests.group import EditGroup, GroupSettings
 from hbcore.api.schema.base import ApiStruct
-from hbcore.api.schema.changes import DraftParams
-from hbcore.api.schema.inventory import DrbdResourceInfo, GroupConfigParams, NodeInventory, ServiceInfo
+from hbcore.api.schema.changes import RequestParams
+from hbcore.api.schema.inventory import DrbdResourceInfo, NodeInventory, ServiceInfo
 from hbcore.daemon.api.backend import ABILITIES
 from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog
@@ -55,13 +54,11 @@ async def running_wizard(
     directory: Path, monkeypatch: pytest.MonkeyPatch, glyphs: Glyphs | None = None
 ) -> AsyncIterator[TuiDriver]:
     context = AdminContext(config_dir=write_config(directory / "ha.d", {**BASE, **FILES}), local_only=True)
+    monkeypatch.setenv("HBCORE_NODE", "node1")
 
     async def answer(method: str, params: ApiStruct) -> Any:
-        if isinstance(params, DraftParams):
-            return await asyncio.to_thread(serve.handle_request, params, context)
-        if isinstance(params, GroupConfigParams):
-            return read_group_definition(context, VIP)
-        return [inventory.survey_node("node1", context.config_dir)]
+        assert isinstance(params, RequestParams)
+        return await asyncio.to_thread(serve.handle_request, params, context)
 
     async with running_tui(NARROW, glyphs=glyphs) as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)

@@ -29,7 +29,6 @@ from hbcore.api.schema.actions import UNDO_VERB, Action, PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult
 from hbcore.api.schema.events import ClusterEvent
-from hbcore.api.schema.inventory import NodeInventory
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
@@ -353,23 +352,6 @@ class Rollout:
             with contextlib.suppress(NodeWentDownError):
                 results[node] = call.result()
         return results
-
-    def survey_peers(self) -> list[NodeInventory]:
-        """Return the services and disks available on each peer. A peer that does not answer is skipped."""
-
-        async def survey_peer(node: str) -> list[NodeInventory]:
-            with contextlib.suppress(ControlError):
-                async with connect(
-                    ConnectionTarget(socket=node_socket_path(self._runtime_dir, node)), tool="hbctl"
-                ) as client:
-                    client.allow_witness = True
-                    return await client.get_inventory(local_only=True)
-            return []
-
-        async def survey_all() -> list[list[NodeInventory]]:
-            return await asyncio.gather(*map(survey_peer, self.peers))
-
-        return [inventory for reply in asyncio.run(survey_all()) for inventory in reply]
 
     def fetch_latest_version(self, node: str) -> ConfigVersionInfo:
         """Return a peer's committed version, with its ancestors. Raises ControlError on failure."""

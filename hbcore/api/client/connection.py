@@ -62,7 +62,6 @@ from hbcore.api.schema.events import (
     HistorySegment,
     RecoveryEventParams,
 )
-from hbcore.api.schema.inventory import GroupConfigInfo, GroupConfigParams, InventoryParams, NodeInventory
 from hbcore.api.schema.lvs import DirectorsParams, LvsDirector
 from hbcore.api.schema.protocol import API_VERSION, HelloParams, PingReply, RpcRequest, RpcResponse, ServerHello
 from hbcore.api.schema.replication import (
@@ -214,16 +213,6 @@ class ApiClient:
         """Ask on behalf of DRBD's fence-peer handler, and return `ExclusionAnswer.result`."""
         params = ExclusionParams(resource=resource, token=token)
         return (await self._call("fence-peer", params, ExclusionAnswer, CONFIG_TIMEOUT_S)).result
-
-    async def get_group_config(self, group: str) -> GroupConfigInfo:
-        """Return a group's definition as it is written in the configuration."""
-        return await self._call("group-config", GroupConfigParams(group=group), GroupConfigInfo, CONFIG_TIMEOUT_S)
-
-    async def get_inventory(self, *, local_only: bool = False) -> list[NodeInventory]:
-        """Return the services and disks of each node; with `local_only`, only of the connected node."""
-        return await self._call(
-            "inventory", InventoryParams(local_only=local_only), list[NodeInventory], CONFIG_TIMEOUT_S
-        )
 
     async def query(self, request: QueryRequest[T], config_dir: str = "", *, local_only: bool = False) -> T:
         """Return the result of an administrative query."""

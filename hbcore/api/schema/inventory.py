@@ -5,16 +5,6 @@ from __future__ import annotations
 from hbcore.api.schema.base import ApiStruct
 
 
-class InventoryParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "inventory", which lists the services and disks of each node.
-
-    Attributes:
-        local_only: List only those of the responding node.
-    """
-
-    local_only: bool = False
-
-
 class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
     """A script, systemd unit or OCF agent that is installed on a node.
 
@@ -65,12 +55,6 @@ class NodeInventory(ApiStruct, frozen=True, kw_only=True):
     disks: list[DiskInfo]
     agents: list[ServiceInfo] = []
     drbd_resources: list[DrbdResourceInfo] = []
-
-
-class GroupConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "group-config", which returns the configuration of `group`."""
-
-    group: str
 
 
 class ResourceConfigInfo(ApiStruct, frozen=True, kw_only=True):

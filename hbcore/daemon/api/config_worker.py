@@ -1,7 +1,7 @@
 """Serve the API's configuration methods through helper processes.
 
 Short-lived processes read, validate and write the configuration, so the daemon never blocks on its disk:
-`hbcore.admin.serve` for administrative requests, and `hbcore.admin.worker` for the other methods.
+`hbcore.admin.serve` for administrative requests, and `hbcore.admin.worker` for replication.
 """
 
 from __future__ import annotations

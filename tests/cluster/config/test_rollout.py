@@ -188,7 +188,10 @@ def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) ->
     assert applied["refusal"] is None and applied["version"] > 1
     until(lambda: {n["config_digest"] for n in c.status("node1")["nodes"]} == {applied["config_digest"]}, 20)
     until(lambda: _owner(c, "node1", SECOND) == HOST["node2"])
-    assert c.call_api("node2", "group-config", 20, group=SECOND)["resources"] == [SECOND]
+    described = c.call_api("node2", "query", 20, request={"type": "describe-group", "group": SECOND})
+    assert described["resources"] == [SECOND]
+    inventories: Any = c.call_api("node2", "query", 60, request={"type": "list-inventory"})
+    assert [inventory["node"] for inventory in inventories] == [HOST["node2"], HOST["node1"]]
     versions: Any = c.call_api("node2", "versions", 20)
     assert versions[0]["reason"] == "ticket 7"
     stale = c.apply_request("node1", {"type": "delete-group", "group": SECOND}, drafted["base"])

@@ -60,7 +60,7 @@ def run_hbctl(cluster: Cluster, *arguments: str) -> str:
 def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
     with running_demo("node1", "node2") as cluster:
         assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""
-        inventory = cluster.call_api("node1", "inventory", timeout=WAIT_S, local_only=True)
+        inventory = cluster.call_api("node1", "query", timeout=WAIT_S, request={"type": "list-inventory"})
         assert "/dev/sdb1" in json.dumps(inventory)
         services = [
             service.name for service in SERVICES if service.name not in ("apache2", "redis-server", BOOT_SERVICE)

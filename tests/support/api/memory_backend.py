@@ -36,7 +36,6 @@ from hbcore.api.schema.agents import (
 )
 from hbcore.api.schema.base import ActorInfo, ApiStruct, Message
 from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
-from hbcore.api.schema.inventory import GroupConfigInfo
 from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.api.schema.protocol import API_VERSION
 from hbcore.api.schema.replication import ConfigVersionInfo
@@ -152,10 +151,7 @@ class FakeBackend:
             records=[HistoryRecord(at=1000.0, snapshot=self.current_status)],
         )
 
-    async def handle_config_request(self, method: str, params: ApiStruct) -> list[ConfigVersionInfo] | GroupConfigInfo:
-        """Answer the configuration requests that the viewer role may make."""
-        if method == "group-config":
-            return GroupConfigInfo(preferred_node="node1", resources=["httpd"])
+    async def handle_config_request(self, method: str, params: ApiStruct) -> list[ConfigVersionInfo]:
         return [ConfigVersionInfo(id="1", digest="1")]
 
     async def list_agents(self, params: AgentsParams) -> list[str]:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from hbcore.api.action_commands import format_action
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.inventory import DescribeGroup, ListInventory
 from hbcore.api.requests.registry import decode_request
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, PlannedEffect, SettleResult
 from hbcore.api.schema.agents import AgentDetails, AgentParameter, OperationOutput, OutputParams
@@ -25,8 +26,6 @@ from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.inventory import (
     DiskInfo,
     GroupConfigInfo,
-    GroupConfigParams,
-    InventoryParams,
     NodeInventory,
     ResourceConfigInfo,
     ServiceInfo,
@@ -393,17 +392,20 @@ class ShopNode(FakeCluster):
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         match params:
             case QueryParams():
-                return msgspec.Raw(
-                    msgspec.json.encode(ANSWERS[type(decode_request(bytes(params.request), QueryRequest))])
-                )
+                answer = self._answer_query(decode_request(bytes(params.request), QueryRequest))
+                return msgspec.Raw(msgspec.json.encode(answer))
             case DraftParams():
                 return self._preview_change(decode_request(bytes(params.request), ChangeRequest))
-            case GroupConfigParams():
-                title, node, agents = GROUPS[params.group]
-                members = [ResourceConfigInfo(name=name) for name in (params.group, *agents)]
-                resources = [params.group, *agents.values()]
+        raise NotImplementedError(method)
+
+    def _answer_query(self, request: QueryRequest[Any]) -> object:
+        match request:
+            case DescribeGroup():
+                title, node, agents = GROUPS[request.group]
+                members = [ResourceConfigInfo(name=name) for name in (request.group, *agents)]
+                resources = [request.group, *agents.values()]
                 return GroupConfigInfo(preferred_node=node, resources=resources, title=title, members=members)
-            case InventoryParams():
+            case ListInventory():
                 services = [ServiceInfo(name=name, summary=text) for name, text in SERVICES.items()]
                 disk = DiskInfo(path="/dev/disk/by-label/data", device="/dev/sdb1", fs="xfs", size=1 << 36)
                 agents_found = [ServiceInfo(name=PGSQL.name, summary=PGSQL.summary)]
@@ -411,7 +413,7 @@ class ShopNode(FakeCluster):
                     NodeInventory(node=name, services=services, disks=[disk], agents=agents_found)
                     for name in self.reachable
                 ]
-        raise NotImplementedError(method)
+        return ANSWERS[type(request)]
 
     def _preview_change(self, request: ChangeRequest) -> DraftResult:
         draft = DraftResult(
