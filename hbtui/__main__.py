@@ -145,8 +145,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     from hbcore.api.client.public import ControlError, parse_target
     from hbcore.api.schema.base import Role
     from hbtui import settings
-    from hbtui.app import run
     from hbtui.terminal import hangup, job_control
+    from screens.app import run
 
     hangup.start_watcher(sys.stdout.fileno())
     try:

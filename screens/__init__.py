@@ -1,4 +1,6 @@
-"""The screens of the TUI.
+"""The Textual application and its screens, built from the parts in `hbtui`.
+
+`app` owns the model, routes keys to actions and repaints the screens.
 
 `dashboard` is the frame: the header, the tab bar, the current view and the footer. A view is either one of the
 permanent `tabs`, or one of the `pages`, which covers the current tab until the user presses Esc. Modal `dialogs` open

@@ -98,7 +98,7 @@ class UiAction(Struct, frozen=True):
 
 
 class BaseApp(TypeaheadApp):
-    """The services that the app provides to actions, views and dialogs. `hbtui.app.HbApp` implements them.
+    """The services that the app provides to actions, views and dialogs. `screens.app.HbApp` implements them.
 
     Attributes:
         model: The cluster's state and the selection.

@@ -172,9 +172,8 @@ def test_setup_screens_load_nothing_that_needs_linux() -> None:
     assert not [name for name in trace.loaded if name.startswith(("hbcore.daemon", "hbcore.admin.handlers."))]
 
 
-def test_only_the_app_imports_screens() -> None:
-    importers = {importer for importer, imported in probe("hbtui").asked if imported.partition(".")[0] == "screens"}
-    assert importers == {"hbtui.app"}
+def test_hbtui_loads_no_screen() -> None:
+    assert "screens" not in probe("hbtui").roots()
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbtui.app import HbApp
+from screens.app import HbApp
 from tests.tools.key_reference import PATHS, render_page
 
 

@@ -7,8 +7,8 @@ from typing import get_args
 
 from hbcore.messages import format_message, i18n
 from hbcore.messages.i18n import _
-from hbtui.app import PAGES, HbApp
 from hbtui.keymap import format_keys
+from screens.app import PAGES, HbApp
 from screens.base import HelpSection, UiAction
 from tests.support.paths import ROOT
 

@@ -21,9 +21,9 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
-from hbtui.app import TABS, HbApp
 from hbtui.state.command_log import describe_result
 from hbtui.widgets.live_table import LiveTable
+from screens.app import TABS, HbApp
 from screens.dialogs.action_lists import ActionMenu, HelpDialog
 from screens.dialogs.confirm import CONFIRM_DELAY_S
 from screens.dialogs.palette import iter_commands

@@ -20,8 +20,8 @@ from textual.color import Color
 from hbcore.api.schema.agents import OperationOutput, OutputParams
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.schema.status import Alarm
-from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
+from screens.app import FRAME_INTERVAL_S, HbApp
 from screens.dialogs.confirm import ConfirmDialog
 from screens.pages.alarms import AlarmsPage
 from screens.pages.detail import DetailPage

@@ -15,8 +15,8 @@ from hbcore.api.client.public import list_ssh_hosts, parse_target
 from hbcore.api.requests.nodes import CancelNodeChange, RemoveNode
 from hbcore.daemon.api.backend import ABILITIES
 from hbtui import settings
-from hbtui.app import HbApp
 from screens.actions import membership
+from screens.app import HbApp
 from screens.dialogs.form import FormDialog
 from screens.setup.connect import ConnectFlow
 from screens.setup.keepalived import ImportFlow

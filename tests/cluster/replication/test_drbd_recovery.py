@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.requests.drbd import RecoverSplitBrain
-from hbtui.app import HbApp
+from screens.app import HbApp
 from screens.dialogs.split_brain import SplitBrainDialog
 from tests.support.cluster.drbd import GROUP, NODES, PROGRAMS, RESOURCE, DrbdCluster, DrbdSetup
 from tests.support.cluster.queries import until

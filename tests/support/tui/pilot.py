@@ -17,9 +17,9 @@ from textual.pilot import Pilot
 
 from hbcore.api.schema.base import Role
 from hbcore.api.schema.status import ClusterStatus
-from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
 from hbtui.widgets.live_table import LiveTable
+from screens.app import HbApp
 from screens.dialogs.confirm import ConfirmDialog
 from tests.support.tui.memory_cluster import FakeCluster, healthy_status, serving
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
-from hbtui.app import HbApp
+from screens.app import HbApp
 from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
 

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient
-from hbtui.app import HbApp
 from hbtui.data.store import StatusSource
+from screens.app import HbApp
 from screens.dialogs.host_key import HostKeyDialog
 from tests.support.api.sshd import HBCTL, SshNode, place
 from tests.support.tui.memory_cluster import NODE2, FakeCluster, healthy_status, serving

@@ -499,7 +499,7 @@ HBCTL_MAIN = "from hbcore.cli.hbctl import main; sys.exit(main())"
 HBTUI_MAIN = """
 import asyncio
 import hbtui.__main__
-from hbtui.app import HbApp
+from screens.app import HbApp
 async def main():
     app = HbApp(["node1"])
     async with app.run_test() as pilot:

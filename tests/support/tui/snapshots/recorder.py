@@ -28,11 +28,11 @@ from textual.widgets import Input
 import screens
 from hbcore.api.server.server import ApiServer
 from hbcore.messages import i18n
-from hbtui.app import HbApp
 from hbtui.data.latency_history import BUCKET_S
 from hbtui.settings import TuiSettings
 from hbtui.views.glyphs import UNICODE
 from hbtui.widgets.live_table import LiveTable
+from screens.app import HbApp
 from tests.support.paths import ROOT
 from tests.support.tui.snapshots.cluster import NODES, NOW, ShopNode, State
 from tests.support.tui.snapshots.hosts import FakeProvisionSession, write_keepalived_files
