@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Literal
 
 from msgspec import Struct
 
@@ -71,7 +72,7 @@ class Command(Struct, frozen=True):
 class PlanStep(Struct, frozen=True):
     """One expected consequence of a command."""
 
-    kind: str  # stop | start | move | keep | override (also for failure records) | mode | blocked
+    kind: Literal["stop", "start", "move", "keep", "override", "mode", "blocked"]  # "override" includes failure records
     subject: str  # name of a group, resource or node
     node: str = ""
     to: str = ""  # destination node of a move

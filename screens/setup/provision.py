@@ -12,7 +12,7 @@ from hbcore.admin.provision.facade import (
     ProvisionSession,
 )
 from hbcore.api.client.public import ControlError
-from hbcore.api.requests.adoption import ReleaseServices
+from hbcore.api.requests.adoption import AdoptServices
 from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -139,9 +139,7 @@ class ReviewStep(CheckStep):
         if (plan := result.plan) is not None:
             yield from (Line(message.text) for message in plan.summary)
             if units := plan.stopped_units:
-                hosts = ", ".join(
-                    s.node for s in plan.steps if isinstance(s.request, ReleaseServices) and s.request.stop
-                )
+                hosts = ", ".join(s.node for s in plan.steps if isinstance(s.request, AdoptServices) and s.request.stop)
                 yield Line(format_message("tui-setup-stops", units=", ".join(units), nodes=hosts), "warn")
                 yield Line()
             nodes_by_text: dict[str, list[str]] = {}

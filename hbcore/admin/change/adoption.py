@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
-from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy
+from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
@@ -62,14 +62,14 @@ class AdoptionPlan(Struct, frozen=True):
     Attributes:
         owners: `ClusterPlacement.owners`, except that a group starts where its DRBD resource is already Primary.
         summary: Where each resource runs now, which copy is kept, and what the cluster restarts.
-        releases: The request for each node that has something to stop or disable.
+        requests: The request for each node that has something to stop or disable.
         findings: The warnings and errors for each node.
         running_on: The nodes that have copies, those with the most first. Per-node services do not count.
     """
 
     owners: Mapping[str, str]
     summary: list[Message]
-    releases: dict[str, ReleaseServices]
+    requests: dict[str, AdoptServices]
     findings: dict[str, list[ConfigFinding]]
     running_on: list[str]
 
@@ -94,7 +94,7 @@ def plan_adoption(
     return _AdoptionPlanner(inspection, copies, placement).build_plan()
 
 
-def describe_release(request: ReleaseServices) -> list[Message]:
+def describe_steps(request: AdoptServices) -> list[Message]:
     """Return the steps of a request, in the order of their execution."""
     return [
         *(make_message("adopt-enable", unit=unit) for unit in request.enable),
@@ -104,7 +104,7 @@ def describe_release(request: ReleaseServices) -> list[Message]:
     ]
 
 
-def describe_undo(request: ReleaseServices, node: str) -> Iterator[Message]:
+def describe_undo(request: AdoptServices, node: str) -> Iterator[Message]:
     """Yield the instructions for reverting a request by hand."""
     if request.disable:
         yield make_message("adopt-undo-disable", node=node, units=" ".join(request.disable))
@@ -151,13 +151,13 @@ class _AdoptionPlanner:
         summary = [self._summarize(ref) for ref, nodes in self._found_on.items() if nodes]
         for name in dict.fromkeys(ref.group for ref in self._inspection.resources):
             summary += self._announce_restart(self._groups[name])
-        releases = {node: self._plan_release(node) for node in self._copies}
+        requests = {node: self._build_request(node) for node in self._copies}
         exclusive_copies = [nodes for ref, nodes in self._found_on.items() if not self._resources[ref].policy.per_node]
         counts = Counter(node for node in self._copies for nodes in exclusive_copies if node in nodes)
         return AdoptionPlan(
             self._placement.owners,
             summary,
-            {node: request for node, request in releases.items() if describe_release(request)},
+            {node: request for node, request in requests.items() if describe_steps(request)},
             {node: [f for copy in found for f in self._check(copy, node)] for node, found in self._copies.items()},
             [node for node, _ in counts.most_common()],
         )
@@ -203,7 +203,7 @@ class _AdoptionPlanner:
             elif predecessor:
                 yield make_message("adopt-restarts", resource=resource.name, node=node, predecessor=predecessor)
 
-    def _plan_release(self, node: str) -> ReleaseServices:
+    def _build_request(self, node: str) -> AdoptServices:
         copies = [copy for copy in self._copies[node] if not self._resources[copy.resource].policy.per_node]
         stop = [copy.resource for copy in reversed(copies) if self._must_stop(copy.resource, node)]
         kept = [copy for copy in copies if copy.state != "stopped" and copy.resource not in stop]
@@ -211,7 +211,7 @@ class _AdoptionPlanner:
         if node in self._placement.frozen_nodes:
             triggers = []
         needed = _merge(copy.required_triggers for copy in kept)
-        return ReleaseServices(
+        return AdoptServices(
             files=self._inspection.files,
             enable=_merge(copy.siblings for copy in copies),
             disable=_merge(copy.enabled_units for copy in copies),

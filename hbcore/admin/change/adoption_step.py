@@ -19,7 +19,7 @@ from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ServiceCopy
+from hbcore.api.requests.adoption import AdoptServices, InspectServices, ServiceCopy
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.replication import ConfigFinding
@@ -30,7 +30,7 @@ from hbcore.model.config import GroupDef
 
 
 def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> ChangePlan:
-    """Return `plan`, preceded by the release of the resources that it adds, or with a warning if that is impossible.
+    """Return `plan`, preceded by the adoption of the resources that it adds, or with a warning if that is impossible.
 
     Raises:
         ControlError: A node that is up could not inspect them.
@@ -48,19 +48,19 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
     planned = adoption.plan_adoption(inspection, copies, _predict_placement(rollout.status, plan.preview, old_groups))
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        if not planned.releases:
+        if not planned.requests:
             return plan.apply(on_progress)
-        draft.require_current()  # the probes took time, and a release is not rolled back
-        released = []
+        draft.require_current()  # the probes took time, and an adoption is not rolled back
+        attempted = []
         try:
-            for node, request in planned.releases.items():
-                released.append(node)  # even a release that fails may have stopped something
-                _release_services(node, request, context, rollout, on_progress)
+            for node, request in planned.requests.items():
+                attempted.append(node)  # even a request that fails may have stopped something
+                _send_request(node, request, context, rollout, on_progress)
             return plan.apply(on_progress)
         except ControlError as error:
-            messages = [make_message("adopt-incomplete", nodes=", ".join(released))]
-            for node in released:
-                messages += adoption.describe_undo(planned.releases[node], node)
+            messages = [make_message("adopt-incomplete", nodes=", ".join(attempted))]
+            for node in attempted:
+                messages += adoption.describe_undo(planned.requests[node], node)
             return ApplyResult(changed=True, refusal=error.message, messages=messages)
 
     extended = ChangePlan(_extend_preview(plan.preview, planned), apply, running_on=planned.running_on)
@@ -118,12 +118,12 @@ def _predict_placement(status: ClusterStatus, preview: DraftResult, old_groups: 
 
 def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
     steps = list(planned.summary)
-    for node, request in planned.releases.items():
-        for step in adoption.describe_release(request):
+    for node, request in planned.requests.items():
+        for step in adoption.describe_steps(request):
             steps.append(Message(code=step.code, text=coded("setup-on-node", node=node, text=step.coded)))
     base = preview.base
-    if planned.releases:  # so that nothing is stopped or disabled that the confirmed preview did not list
-        actions = {node: replace(request, files={}) for node, request in planned.releases.items()}
+    if planned.requests:  # so that nothing is stopped or disabled that the confirmed preview did not list
+        actions = {node: replace(request, files={}) for node, request in planned.requests.items()}
         base += hashlib.sha256(msgspec.json.encode(actions)).hexdigest()[:16]
     effects = [
         replace(effect, node=planned.owners.get(effect.subject, effect.node)) if effect.kind == "start" else effect
@@ -133,8 +133,8 @@ def _extend_preview(preview: DraftResult, planned: AdoptionPlan) -> DraftResult:
     return replace(preview, steps=[*steps, *preview.steps], base=base, effects=effects, findings=findings)
 
 
-def _release_services(
-    node: str, request: ReleaseServices, context: AdminContext, rollout: Rollout, on_progress: ProgressCallback
+def _send_request(
+    node: str, request: AdoptServices, context: AdminContext, rollout: Rollout, on_progress: ProgressCallback
 ) -> None:
     if node == rollout.local_node:
         result = dispatch.apply_change(request, context, "", on_progress)

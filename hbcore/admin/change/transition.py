@@ -57,7 +57,10 @@ class NodeTransition(Struct, frozen=True):
 
 
 class Transition(Struct, frozen=True):
-    """The switch of all nodes that are up, by name, to a new configuration."""
+    """The switch of all nodes that are up, by name, to a new configuration.
+
+    `witnesses` come from the local configuration, because a witness's own status is not trusted.
+    """
 
     nodes: Mapping[str, NodeTransition]
     witnesses: Collection[str] = ()
@@ -134,6 +137,9 @@ def _keeps_link(first: NodeTransition, second: NodeTransition) -> bool:
 
     It is not enough that each node keeps a working link, because each could remove the other end of the other's. Links
     of the same kind are matched by their subnets or, if they are routed or serial, by their device names.
+
+    This judges a change on all nodes before it is written. `find_severed_peers` guards the reload of one node, which
+    knows only its own end, and also applies to edits by hand.
     """
     ours, theirs = first.list_working_links(second.status.node), second.list_working_links(first.status.node)
     removed = [link for link in ours if link in first.removed_links]

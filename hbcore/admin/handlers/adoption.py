@@ -1,4 +1,4 @@
-"""Inspect and release this node's copies of the resources that a change adds (`hbcore.admin.change.adoption`)."""
+"""Inspect and adopt this node's copies of the resources that a change adds (`hbcore.admin.change.adoption`)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon, service
-from hbcore.admin.change.adoption import describe_release
+from hbcore.admin.change.adoption import describe_steps
 from hbcore.admin.check.mounts import find_other_device
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
@@ -25,7 +25,7 @@ from hbcore.agents.runner import SCRATCH_DIR_NAME, prepare_run
 from hbcore.agents.script import ScriptResult, build_environment
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.adoption import InspectServices, ReleaseServices, ResourceRef, ServiceCopy, ServiceState
+from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
@@ -72,7 +72,7 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
 
 
 @plan_change.register
-def plan_release(request: ReleaseServices, context: AdminContext) -> ChangePlan:
+def plan_adopt_services(request: AdoptServices, context: AdminContext) -> ChangePlan:
     resources = _find_resources(parse_draft(request.files), request.stop)
     if request.stop and service.find_pid():
         _require_unmanaged(request.stop)
@@ -86,7 +86,7 @@ def plan_release(request: ReleaseServices, context: AdminContext) -> ChangePlan:
             _stop(resource, context.config_dir, request.files)
         return ApplyResult(changed=True)
 
-    return ChangePlan(DraftResult(command=context.command, steps=describe_release(request)), apply)
+    return ChangePlan(DraftResult(command=context.command, steps=describe_steps(request)), apply)
 
 
 def _find_resources(config: ClusterConfig, refs: Sequence[ResourceRef]) -> list[Resource]:

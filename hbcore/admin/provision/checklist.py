@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from hbcore.admin.doctor.rules import MISSING_AGENT_CODES, DoctorFinding
 from hbcore.admin.provision.plan import ProvisionStep
-from hbcore.api.requests.adoption import ReleaseServices
+from hbcore.api.requests.adoption import AdoptServices
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
@@ -80,6 +80,6 @@ def _convert_findings(findings: Sequence[DoctorFinding]) -> Iterator[CheckIssue]
 
 def _list_planned(steps: Sequence[ProvisionStep]) -> Iterator[CheckIssue]:
     for step in steps:
-        if isinstance(step.request, ReleaseServices):
+        if isinstance(step.request, AdoptServices):
             text = format_message("setup-will-fix", text=step.text)
             yield CheckIssue("services", step.node, "planned", "setup-will-fix", text)

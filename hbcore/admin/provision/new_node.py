@@ -84,7 +84,7 @@ def plan_new_node(
         if isinstance(request, ReplaceNode) and change.changed:
             summary.append(make_message("node-removed-has-keys", node=request.old))
         steps += plan.plan_credential(host, files) if is_configured else plan.plan_files(host, host_files)
-        steps += (*plan.plan_unit(host), *plan.plan_release(host, services))
+        steps += (*plan.plan_unit(host), *plan.plan_adopt_services(host, services))
         if change.changed:
             description = make_message("node-step-load", nodes=", ".join(draft.nodes))
             steps.append(ProvisionStep(member.node, cluster, request, change.base, [description]))

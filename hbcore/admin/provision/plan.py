@@ -15,7 +15,7 @@ from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.adoption import ReleaseServices
+from hbcore.api.requests.adoption import AdoptServices
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.requests.host import InstallService, StartDaemon
@@ -95,9 +95,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     def stopped_units(self) -> list[str]:
         """The running services that the plan stops."""
         requests = (step.request for step in self.steps)
-        return sorted(
-            {ref.name for request in requests if isinstance(request, ReleaseServices) for ref in request.stop}
-        )
+        return sorted({ref.name for request in requests if isinstance(request, AdoptServices) for ref in request.stop})
 
     def run_steps(self, on_step: Callable[[int], object], on_progress: ProgressCallback, reason: str = "") -> None:
         """Run the steps in order, calling `on_step` with the index of each first. Raises ControlError if one fails."""
@@ -196,10 +194,10 @@ def list_service_findings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
             yield DoctorFinding(node, severity, finding.code, "", text=finding.text)
 
 
-def plan_release(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:
+def plan_adopt_services(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:
     """Yield the step that leaves the host's services to the cluster, if necessary."""
-    if request := services.releases.get(host.node):
-        yield ProvisionStep(host.node, host.channel, request, "", adoption.describe_release(request))
+    if request := services.requests.get(host.node):
+        yield ProvisionStep(host.node, host.channel, request, "", adoption.describe_steps(request))
 
 
 def plan_start(host: Host) -> Iterator[ProvisionStep]:

@@ -122,7 +122,7 @@ def plan_setup(
             else:
                 steps += plan.plan_credential(host, files)
         steps += (step for host in hosts for step in plan.plan_unit(host))
-        steps += (step for host in hosts for step in plan.plan_release(host, services))
+        steps += (step for host in hosts for step in plan.plan_adopt_services(host, services))
         # The owners first, because a daemon that is alone for too long starts the groups itself.
         for host in sorted(hosts, key=lambda host: host.node not in services.owners.values()):
             steps += plan.plan_start(host)

@@ -65,7 +65,7 @@ class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True
     resources: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)]
 
 
-class ReleaseServices(ChangeRequest, frozen=True, kw_only=True):
+class AdoptServices(ChangeRequest, frozen=True, kw_only=True):
     """Leave services on this node to the cluster. This is a step of other changes, and has no command of its own.
 
     Attributes:

@@ -142,23 +142,22 @@ class DaemonBackend:
 
     def _get_local_output(self, params: OutputParams) -> list[OperationOutput]:
         outputs = self._outputs.find(params.group, params.resource, params.operation or "")
-        fields = [
-            {
-                "group": output.group,
-                "resource": output.resource,
-                "operation": output.operation,
-                "event": output.event,
-                "outcome": output.outcome.value,
-                "exit_code": output.exit_code,
-                "detail": output.detail,
-                "at": output.finished_s,
-                "duration_ms": output.duration_ns / 1e6,
-                "lines": list(_split_lines(output.text)),
-                "node": self._engine.state.node_name,
-            }
+        return [
+            OperationOutput(
+                group=output.group,
+                resource=output.resource,
+                operation=output.operation,
+                event=output.event,
+                outcome=output.outcome.value,
+                exit_code=output.exit_code,
+                detail=output.detail,
+                at=output.finished_s,
+                duration_ms=output.duration_ns / 1e6,
+                lines=list(_split_lines(output.text)),
+                node=self._engine.state.node_name,
+            )
             for output in outputs
         ]
-        return msgspec.convert(fields, list[OperationOutput])
 
     async def get_journal(self, params: JournalParams) -> JournalExcerpt:
         state = self._engine.state
@@ -438,16 +437,17 @@ class DaemonBackend:
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
                 message = make_message(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
-            fields = {
-                "kind": step.kind,
-                "subject": step.subject,
-                "group": step.group,
-                "node": step.node or None,
-                "to": step.to or None,
-                "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
-                "message": message,
-            }
-            effects.append(msgspec.convert(fields, PlannedEffect))
+            effects.append(
+                PlannedEffect(
+                    kind=step.kind,
+                    subject=step.subject,
+                    group=step.group,
+                    node=step.node or None,
+                    to=step.to or None,
+                    outage_ms=step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
+                    message=message,
+                )
+            )
         if all(effect.kind != "move" for effect in effects):
             return effects
         return add_measured_downtime(

@@ -29,7 +29,7 @@ def plan(resources: str, running: dict[str, str], old: str = "", frozen: tuple[s
 
 
 def list_stops(planned: AdoptionPlan) -> dict[str, list[str]]:
-    return {node: [ref.name for ref in request.stop] for node, request in planned.releases.items()}
+    return {node: [ref.name for ref in request.stop] for node, request in planned.requests.items()}
 
 
 def test_owner_keeps_its_copies_and_others_stop_in_reverse_order() -> None:
@@ -51,8 +51,8 @@ def test_restart_is_announced_for_a_new_or_managed_service_behind_a_new_disk() -
 
 
 def test_service_of_another_group_or_on_a_node_in_maintenance_is_not_stopped() -> None:
-    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, old="b 10.0.0.8 nginx\n").releases
-    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, frozen=("b",)).releases
+    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, old="b 10.0.0.8 nginx\n").requests
+    assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, frozen=("b",)).requests
 
 
 def test_group_stays_with_its_drbd_primary() -> None:
@@ -62,7 +62,7 @@ def test_group_stays_with_its_drbd_primary() -> None:
 
 
 def test_service_that_another_group_runs_under_an_alias_is_not_stopped() -> None:
-    assert not plan("systemd:apache2", {"a": "", "b": "apache2"}, old="b 10.0.0.8 httpd\n").releases
+    assert not plan("systemd:apache2", {"a": "", "b": "apache2"}, old="b 10.0.0.8 httpd\n").requests
 
 
 def plan_node_b(states: dict[str, ServiceState], owners: dict[str, str]) -> AdoptionPlan:
@@ -73,7 +73,7 @@ def plan_node_b(states: dict[str, ServiceState], owners: dict[str, str]) -> Adop
 
 def test_nothing_is_stopped_while_the_owner_is_unknown() -> None:
     planned = plan_node_b({"mysql": "running"}, {})
-    assert not planned.releases
+    assert not planned.requests
     assert [warning.code for warning in planned.findings["b"]] == ["adopt-owner-unknown"]
 
 
