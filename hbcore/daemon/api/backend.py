@@ -11,7 +11,7 @@ import asyncio
 import dataclasses
 import time
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ from hbcore.api.schema.agents import (
     OperationOutput,
     OutputParams,
 )
-from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message
+from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message, Operation
 from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
@@ -146,7 +146,7 @@ class DaemonBackend:
             OperationOutput(
                 group=output.group,
                 resource=output.resource,
-                operation=output.operation,
+                operation=cast(Operation, output.operation),
                 event=output.event,
                 outcome=output.outcome.value,
                 exit_code=output.exit_code,

@@ -949,8 +949,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         if not group.is_owner:
             lifted = {Blocker.REPLICA_PEER_UNFENCED, *(CONSTRAINT_BLOCKERS if targets[group.name] else ())}
             code = eligibility.find_local_blocker(state, group, now_ns, ignore=lifted)
-            kind = "blocked" if code else "start"
-            steps.append(PlanStep(kind, group.name, state.node_name, "", -1, code, (("node", state.node_name),)))
+            args = (("node", state.node_name),)
+            steps.append(PlanStep("blocked" if code else "start", group.name, state.node_name, "", -1, code, args))
             if not code:
                 expected.append((group.name, state.node_name))
     waiting_groups = [
