@@ -20,7 +20,7 @@ def test_every_alarm_in_the_source_is_defined() -> None:
     codes = {maintenance.UNACCOUNTED, maintenance.DUPLICATE, maintenance.PROBING}
     for path in (ROOT / "hbcore").rglob("*.py"):
         source = path.read_text(encoding="utf-8")
-        if path.name not in ("alarms.py", "schema.py"):
+        if path.name != "alarms.py" and path.parent.name != "schema":
             assert not re.search(r"\bAlarm\(", source), f"{path} bypasses make_alarm"
         for node in ast.walk(ast.parse(source)) if "RaiseAlarm" in source or "analysis.alarms" in source else ():
             if isinstance(node, ast.Call) and (name := getattr(node.func, "id", "")) in CODE_POSITIONS:
