@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all test-newest unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 differential golden snapshots translations docs pictures demo lock deb rpm installed clean
+	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm dist installed lint-workflow clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -49,6 +49,14 @@ test-newest: ## tier 1 on the newest Python from conda-forge, in a clone of the 
 unit integration sim tui cluster repo: ## run one test folder, including slow tests (ARGS="-k word" selects tests)
 	@scripts/setup test-all
 	@$(PYTEST) tests/$@ $(ARGS)
+
+generate: translations stories snapshots ## regenerate the catalog, stories, snapshots and reference pages; review them with `git diff`
+	@$(BIN)/python -m tests.tools.hbctl_reference
+	@$(BIN)/python -m tests.tools.key_reference
+	@$(BIN)/python -m tests.tools.yaml_reference
+	@$(BIN)/python -m tests.tools.heartbeat_cases
+	@$(BIN)/python -m hbcore.api.json_schema docs/reference/api.json
+	@$(BIN)/hbctl config schema >docs/reference/hbcore.yaml.schema.json
 
 stories: ## regenerate the expected output in tests/sim/stories; review it with `git diff`
 	@scripts/setup test
@@ -104,7 +112,11 @@ deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@scripts/setup venv
 	@$(BIN)/python scripts/package.py $@
 
-installed: ## test the packages, and Debian's own services under faults, on clean systems (root; ARGS=deb, rpm, services or --help)
+dist: ## build a release of the last commit in dist/: wheel, sdist, both packages and SHA256SUMS
+	@scripts/setup clean-systems
+	@$(BIN)/python scripts/package.py dist
+
+installed: ## test each way to install, and Debian's own services under faults, on clean systems (root; ARGS=--help lists the parts)
 	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.installed $(ARGS)
 
@@ -115,6 +127,12 @@ lint: ## ruff, mypy --strict and the import contracts
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports --no-cache
 
+lint-workflow: build/actionlint/bin/actionlint ## check .github/workflows with actionlint and ShellCheck (needs micromamba)
+	@PATH="$(CURDIR)/$(<D):$$PATH" actionlint .github/workflows/*.yml
+
+build/actionlint/bin/actionlint:
+	@scripts/conda-install build/actionlint actionlint shellcheck
+
 venv: ## install only the programs: .venv/bin/hbcored, hbctl and hbtui
 	@scripts/setup venv
 
@@ -122,5 +140,5 @@ lock: ## update the lock files from pyproject.toml (ARGS=--upgrade: use the newe
 	@scripts/lock $(ARGS)
 
 clean: ## remove .venv, caches and build output
-	@rm -rf .venv build *.egg-info .mypy_cache .ruff_cache .hypothesis .import_linter_cache .pytest_cache
+	@rm -rf .venv build dist *.egg-info .mypy_cache .ruff_cache .hypothesis .import_linter_cache .pytest_cache
 	@find hbcore hbtui screens tests scripts -name __pycache__ -prune -exec rm -rf {} +

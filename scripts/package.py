@@ -1,4 +1,7 @@
-"""Build a package in dist/ from this tree and its pinned libraries: `package.py deb|rpm [VERSION]`.
+"""Build packages in dist/ from this tree and its pinned libraries.
+
+    package.py deb|rpm [VERSION]   one package of the working tree
+    package.py dist                a release of the last commit: wheel, sdist, both packages and their checksums
 
 This script defines the file layout; the metadata and maintainer scripts are in scripts/package. Builds are
 reproducible: the same commit gives the same bytes. See docs/decisions/0028-packages.md for the design.
@@ -14,6 +17,7 @@ import re
 import shutil
 import subprocess
 import sys
+import zipfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,6 +27,7 @@ from hbcore.admin.install.components import render_package_files
 from hbcore.cli.install.documentation import render_documentation
 
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
+DIST_DIR = SOURCE_ROOT / "dist"
 PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
 # One package supports all of these, which covers Debian 12 and 13, Ubuntu 24.04, and RHEL 8 to 10.
 PYTHON_VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
@@ -38,6 +43,55 @@ INSTALL_DIR = "usr/lib/hbtui"
 
 
 def main(kind: str, version: str = "") -> None:
+    artifacts = build_release() if kind == "dist" else [build_package(kind, version)]
+    for artifact in artifacts:
+        print(f"{artifact.relative_to(SOURCE_ROOT)}  {artifact.stat().st_size / 1e6:.1f} MB")
+
+
+def build_release() -> list[Path]:
+    """Replace the contents of dist/ with the files of a release, and return them. Exits if there are local changes."""
+    if changes := run_git("status", "--porcelain"):
+        sys.exit(f"A release is built from the last commit. Commit or remove these changes:\n{changes}")
+    shutil.rmtree(DIST_DIR, ignore_errors=True)
+    artifacts = [build_package("rpm", __version__), build_package("deb", __version__), *build_sdist_and_wheel()]
+    checksums = DIST_DIR / "SHA256SUMS"
+    checksums.write_text(
+        "".join(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in artifacts)
+    )
+    return [*artifacts, checksums]
+
+
+def build_sdist_and_wheel() -> tuple[Path, Path]:
+    """Archive the last commit, and build the wheel from that archive.
+
+    Unlike setuptools, `git archive` needs no list of files and is reproducible. The wheel's metadata is then added as
+    PKG-INFO, which makes the archive a source distribution.
+    """
+    name = f"hbtui-{__version__}"
+    sdist = DIST_DIR / f"{name}.tar.gz"
+    archive = ["archive", f"--prefix={name}/", f"--output={sdist}"]
+    run_git(*archive, "HEAD")
+    __, commit_time = read_commit_info()
+    pip = [sys.executable, "-m", "pip", "wheel", "-qq", "--disable-pip-version-check", "--no-cache-dir", "--no-deps"]
+    environment = {**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)}
+    subprocess.run([*pip, "--no-build-isolation", f"--wheel-dir={DIST_DIR}", sdist], check=True, env=environment)
+    (wheel,) = DIST_DIR.glob("*.whl")
+    with zipfile.ZipFile(wheel) as contents, TemporaryDirectory() as temp_dir:
+        missing = set(run_git("ls-files", *SOURCE_PACKAGES, ":!*.po").splitlines()) - set(contents.namelist())
+        if missing:
+            sys.exit(f"The wheel lacks {', '.join(sorted(missing))}; see package-data in pyproject.toml")
+        metadata = Path(temp_dir, "PKG-INFO")
+        metadata.write_bytes(contents.read(f"{name}.dist-info/METADATA"))
+        run_git(*archive, f"--add-file={metadata}", "HEAD")
+    return sdist, wheel
+
+
+def run_git(*arguments: str) -> str:
+    return subprocess.run(["git", *arguments], cwd=SOURCE_ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def build_package(kind: str, version: str) -> Path:
+    """Build the "deb" or "rpm" package of the working tree. An empty `version` numbers it by its commit."""
     program, package = {"deb": ("dpkg-deb", "dpkg"), "rpm": ("rpmbuild", "rpm")}[kind]
     if shutil.which(program) is None:
         sys.exit(f"This takes the program {program}: apt-get install {package}")
@@ -62,9 +116,16 @@ def main(kind: str, version: str = "") -> None:
     for directory, mode in (("etc/ha.d/resource.d", 0o755), ("var/lib/hbcore", 0o750)):
         (root / directory).mkdir(parents=True)
         (root / directory).chmod(mode)
-    (SOURCE_ROOT / "dist").mkdir(exist_ok=True)
-    artifact = {"deb": build_deb, "rpm": build_rpm}[kind](root, build_dir, version, commit_time)
-    print(f"{artifact.relative_to(SOURCE_ROOT)}  {artifact.stat().st_size >> 20} MB")
+    DIST_DIR.mkdir(exist_ok=True)
+    return {"deb": build_deb, "rpm": build_rpm}[kind](root, build_dir, version, commit_time)
+
+
+def to_package_version(version: str) -> str:
+    """Convert a Python version for dpkg and rpm, which sort 1.0.0~rc1 before 1.0.0, but 1.0.0rc1 after it.
+
+    File names keep the Python version, because download sites replace the tilde, which would break SHA256SUMS.
+    """
+    return re.sub(r"(?<=\d)(?=(?:a|b|rc)\d)", "~", version, count=1)
 
 
 def prepare_libraries() -> Path:
@@ -191,12 +252,13 @@ def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Pa
     )
     size = sum(path.lstat().st_size + 1023 >> 10 for path in regular_files)
     write_file(root / "DEBIAN/md5sums", sums)
-    write_file(root / "DEBIAN/control", fill_template("control", VERSION=version, ARCHITECTURE=architecture, SIZE=size))
+    control = fill_template("control", VERSION=to_package_version(version), ARCHITECTURE=architecture, SIZE=size)
+    write_file(root / "DEBIAN/control", control)
     write_file(root / "DEBIAN/conffiles", "".join(f"/{path.relative_to(root)}\n" for path in iter_files(root / "etc")))
     write_file(root / "DEBIAN/triggers", (PACKAGING_DIR / "triggers").read_text())
     for script in ("postinst", "prerm", "postrm"):
         write_file(root / "DEBIAN" / script, (PACKAGING_DIR / script).read_text(), 0o755)
-    artifact = SOURCE_ROOT / f"dist/hbtui_{version}_{architecture}.deb"
+    artifact = DIST_DIR / f"hbtui_{version}_{architecture}.deb"
     argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", str(root), str(artifact)]
     subprocess.run(
         argv, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)}
@@ -207,12 +269,12 @@ def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Pa
 def build_rpm(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
     finalize_tree(root, commit_time)
     spec = build_dir / "hbtui.spec"
-    write_file(spec, fill_template("hbtui.spec", VERSION=version, ROOT=root))
+    write_file(spec, fill_template("hbtui.spec", VERSION=to_package_version(version), ROOT=root))
     settings = {"_topdir": build_dir / "rpm", "_buildhost": "hbtui", "use_source_date_epoch_as_buildtime": 1}
     argv = ["rpmbuild", "-bb", "--quiet", *(f"--define={name} {value}" for name, value in settings.items()), str(spec)]
     subprocess.run(argv, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)})
     (artifact,) = (build_dir / "rpm/RPMS").rglob("*.rpm")
-    return artifact.rename(SOURCE_ROOT / "dist" / artifact.name)
+    return artifact.rename(DIST_DIR / artifact.name.replace("~", ""))
 
 
 if __name__ == "__main__":

@@ -131,13 +131,13 @@ def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str
 
 
 def main(argv: list[str], release: str = __version__) -> int:
-    """Print the schema, or write it to the given file. From release 1.0 on, refuse to write a breaking change."""
+    """Print the schema, or write it to the given file. From the final 1.0.0 on, refuse to write a breaking change."""
     text = json.dumps(export_schema(), indent=1, ensure_ascii=False) + "\n"
     if not argv:
         sys.stdout.write(text)
         return 0
     path = Path(argv[0])
-    is_stable = path.exists() and not release.startswith("0.")
+    is_stable = path.exists() and not release.startswith("1.0.0rc")
     if is_stable and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
         sys.stderr.writelines(
             f"{line}\n"

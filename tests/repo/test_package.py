@@ -6,12 +6,14 @@ import json
 import re
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from hbcore.admin.install import components
 from hbcore.cli import hbctl
+from scripts.package import to_package_version
 from tests.support.command_lines import parse_command_line
 from tests.support.paths import ROOT
 
@@ -44,6 +46,15 @@ def test_stop_command_of_current_and_earlier_units_is_valid() -> None:
     unit = components.render_package_files("/bin")[UNIT_PATH]
     (current,) = re.findall(r"^ExecStop=-/usr/bin/hbctl (.*)", unit, re.MULTILINE)
     assert parse_command_line(current.split()) == parse_command_line(["restart", "--by-systemd"]) == "system reload"
+
+
+@pytest.mark.needs("dpkg")
+def test_release_candidate_sorts_before_its_release() -> None:
+    versions = [
+        to_package_version(version) for version in ("1.0.0rc1", "1.0.0rc1+4000", "1.0.0rc2", "1.0.0", "1.0.0+1")
+    ]
+    for older, newer in pairwise(versions):
+        subprocess.run(["dpkg", "--compare-versions", older, "lt", newer], check=True)
 
 
 def test_lock_file_does_not_depend_on_the_python_version() -> None:

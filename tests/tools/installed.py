@@ -1,10 +1,11 @@
-"""Test the packages on clean systems: `make installed`. Requires root.
+"""Test the installation on clean systems: `make installed`. Requires root.
 
-    deb, rpm   install, upgrade and remove the package, as in docs/guide/install.md
-    services   put Debian's own web servers and databases under cluster control, and inject faults
+    deb, rpm     install, upgrade and remove the package, as in docs/guide/install.md
+    old-python   install from source on Debian 11, with conda-forge's Python (needs micromamba)
+    services     put Debian's own web servers and databases under cluster control, and inject faults
 
 Two containers, each with its own systemd, share a private network with their clients. The results go to
-build/measurements/package-*.txt and services-*.txt. The Debian trees are kept in build/clean; delete it to renew them.
+build/measurements. The Debian trees are kept in build/clean; delete it to renew them.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ SERVICE_PACKAGES = (
 SUITES = {"12": "bookworm", "13": "trixie"}
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
-UPGRADE_VERSION = f"{__version__}.999999"  # rpm compares the last part with the build number in VERSION+BUILD
+UPGRADE_VERSION = f"{__version__}+999999"  # later than the build of any commit
 ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
 # Fetches the page continuously until stdin is closed, then prints its statistics.
@@ -100,6 +101,19 @@ mv old /usr/bin/python3.11
 ln -sfn python3.11 /usr/bin/python3
 rpm -e python3.12
 chosen /usr/bin/python3.11
+"""
+# The commands of docs/guide/install.md, with an archive in place of the clone. The first make must fail with advice,
+# and the last one must find the interpreter by itself, as in an upgrade.
+OLD_PYTHON_INSTALL = """
+set -e
+export SSL_CERT_FILE=/root/ca-certificates.crt PIP_CERT=/root/ca-certificates.crt
+mkdir /opt/hbtui && tar -x -C /opt/hbtui -f {}
+make -C /opt/hbtui venv 2>&1 | grep micromamba
+micromamba create -y -p /opt/hbtui-python -c conda-forge python=3.13
+HBTUI_PYTHON=/opt/hbtui-python/bin/python make -C /opt/hbtui venv
+ln -s /opt/hbtui/.venv/bin/hb* /usr/local/bin/
+hbctl system install service
+make -C /opt/hbtui venv
 """
 PACKAGE_MANAGERS = {
     "deb": PackageManager(
@@ -203,9 +217,25 @@ def check_package(kind: str) -> None:
         pair = [network.add(tree) for tree in trees]
         for system in pair:
             system.run(f"cd /root && {manager.prepare.strip()}", internet=True)
-        check_install(pair, network, manager, package, report)
+        check_install(pair, network, manager.install, package, report)
         check_upgrade(pair, network, manager, upgrade, report)
         check_removal(pair, network, manager, report)
+
+
+def check_old_python() -> None:
+    """Install from source on two systems with Python 3.9, and check that they fail over."""
+    micromamba = shutil.which("micromamba") or sys.exit("old-python needs micromamba; see docs/guide/install.md")
+    tree = bootstrap("bullseye", "bullseye", BASE_PACKAGES)
+    source = SYSTEMS_DIR / "hbtui.tar"
+    tracked = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, check=True).stdout
+    subprocess.run(["tar", "-c", "-f", source, "--files-from=-"], cwd=ROOT, input=tracked, check=True)
+    with open_report("old-python") as report, create_network(SYSTEMS_DIR) as network:
+        pair = [network.add(tree), network.add(tree)]
+        for system in pair:
+            system.run("apt-get update -q && apt-get install -q -y make nftables python3-minimal", internet=True)
+            shutil.copy(micromamba, system.path("/usr/local/bin"))
+            upload(system, Path("/etc/ssl/certs/ca-certificates.crt"))  # this host may use a mirror with a private CA
+        check_install(pair, network, OLD_PYTHON_INSTALL, source, report)
 
 
 def build_package(kind: str, *version: str) -> Path:
@@ -215,9 +245,8 @@ def build_package(kind: str, *version: str) -> Path:
     return ROOT / result.stdout.split()[0]
 
 
-def check_install(
-    pair: Sequence[Container], network: Network, manager: PackageManager, package: Path, report: Reporter
-) -> None:
+def check_install(pair: Sequence[Container], network: Network, command: str, package: Path, report: Reporter) -> None:
+    """Install `package` with `command`, in which {} is its path. Then create a cluster, fail over and reboot."""
     node1, node2 = pair
     # Assume that the administrator can log in from one node to the other.
     keygen = "mkdir -p -m 700 /root/.ssh; cd /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f id_ed25519"
@@ -225,7 +254,7 @@ def check_install(
     node2.run(f"mkdir -p -m 700 /root/.ssh; echo '{public_key}' >/root/.ssh/authorized_keys")
     started = time.monotonic()
     for system in pair:
-        system.run(manager.install.format(upload(system, package)), internet=True)
+        system.run(command.format(upload(system, package)), internet=True)
         report(f"{system.base.name}: installed after {time.monotonic() - started:.0f} s")
         state = system.run("systemctl is-enabled hbcored; systemctl is-active hbcored", check=False).split()
         assert state == ["disabled", "inactive"], state
@@ -308,7 +337,7 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    parts = [*PACKAGE_MANAGERS, "services"]
+    parts = [*PACKAGE_MANAGERS, "old-python", "services"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=parts, metavar="PART", help=f"{', '.join(parts)} (default: all)")
     selection = parser.add_argument_group("selection for `services` (default: all)")
@@ -321,6 +350,8 @@ def main() -> None:
     for kind in PACKAGE_MANAGERS:
         if kind in options.parts:
             check_package(kind)
+    if "old-python" in options.parts:
+        check_old_python()
     if "services" in options.parts:
         package = build_package("deb")
         for release in options.release:

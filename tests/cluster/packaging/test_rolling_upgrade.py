@@ -1,4 +1,4 @@
-"""Rolling upgrades and downgrades between the latest tag since 1.0 (HEAD until there is one) and the working tree.
+"""Rolling upgrades and downgrades between the commit in tests/data/upgrade-baseline and the working tree.
 
 Judged by the client and by a capture on the switch.
 """
@@ -16,6 +16,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from hbcore import __version__
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -32,6 +33,8 @@ from tests.support.cluster.queries import (
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.needs("nft"), pytest.mark.slow]
+BASELINE_FILE = ROOT / "tests/data/upgrade-baseline"
+BASELINE_VERSION = "baseline"  # shows which tree a node runs, even if both have the same version
 THREE = ("node1", "node2", "node3")
 HA_CF = f"logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {' '.join(THREE)}\nping 192.168.100.254\n"
 ALARMING = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming"}
@@ -40,11 +43,9 @@ ALARMING = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving
 class Releases:
     """Per-node symbolic links to the release that hbcored imports. Switching one simulates a package upgrade."""
 
-    def __init__(self, folder: Path, former: str, hosts: Iterable[str]) -> None:
+    def __init__(self, folder: Path, hosts: Iterable[str]) -> None:
         self._former = folder / "former"
-        self._former.mkdir()
-        tar = subprocess.run(["git", "archive", former, "hbcore"], cwd=ROOT, capture_output=True, check=True).stdout
-        subprocess.run(["tar", "x", "-C", self._former], input=tar, check=True)
+        extract_baseline(self._former)
         self._folder = folder
         for host in hosts:
             self.install(host, former=True)
@@ -61,21 +62,35 @@ class Releases:
         return "sh", "-c", run
 
 
-def git(*arguments: str) -> str:
-    """Run git in this repository and return its output, or "" if it fails."""
-    result = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True, check=False)
-    return "" if result.returncode else result.stdout.strip()
+def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:
+    return subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, check=False)
+
+
+def extract_baseline(folder: Path) -> None:
+    """Write the baseline's hbcore into `folder`, with BASELINE_VERSION as its version."""
+    if not (ROOT / ".git").exists():
+        pytest.skip("this copy of the source is not a git repository")
+    commit = BASELINE_FILE.read_text().strip()
+    archive = git("archive", commit, "hbcore")
+    if archive.returncode:
+        pytest.fail(
+            f"cannot read the commit in {BASELINE_FILE}: {archive.stderr.decode().strip()}\n"
+            "In a shallow clone, run: git fetch --unshallow"
+        )
+    if git("diff", "--quiet", commit, "--", "hbcore").returncode == 0:
+        pytest.fail(f"the commit in {BASELINE_FILE} has the same hbcore as this tree, so nothing would be upgraded")
+    folder.mkdir()
+    subprocess.run(["tar", "x", "-C", folder], input=archive.stdout, check=True)
+    with (folder / "hbcore/__init__.py").open("a") as file:
+        file.write(f'__version__ = "{BASELINE_VERSION}"\n')
 
 
 @contextmanager
 def installed(hosts: Iterable[str]) -> Iterator[Releases]:
-    """Install the latest tag since 1.0, or HEAD while there is none, in a folder that the lab's nodes can read."""
-    former = git("describe", "--tags", "--abbrev=0", "--exclude=v0.*") or git("rev-parse", "HEAD")
-    if not former:
-        pytest.skip("this copy of the source is not a git repository")
+    """Install the baseline on `hosts`, in a folder that the lab's nodes can read."""
     (ROOT / "build").mkdir(exist_ok=True)
     with TemporaryDirectory(dir=ROOT / "build") as folder:
-        yield Releases(Path(folder), former, hosts)
+        yield Releases(Path(folder), hosts)
 
 
 @pytest.fixture
@@ -105,6 +120,7 @@ def test_upgrade_and_downgrade_lose_no_requests(releases: Releases) -> None:
                 for node in ("node2", "node1"):
                     releases.install(HOST[node], former=former)
                     replace_pulse(c, node)
+                    assert c.status(node)["version"] == (BASELINE_VERSION if former else __version__)
         assert_nothing_lost(c.report(started_at))
 
 
@@ -120,6 +136,7 @@ def test_node_booted_with_the_previous_release_joins_the_current_one(releases: R
             releases.install(HOST["node2"], former=True)
             c.power_on("node2")
             wait_two_way(c)
+        assert [c.status(node)["version"] for node in HOST] == [__version__, BASELINE_VERSION]
         assert_nothing_lost(c.report(started_at))
 
 

@@ -104,5 +104,5 @@ def test_export_refuses_a_breaking_schema_only_from_version_1(tmp_path: Path) ->
     path.write_text(json.dumps(old))
     assert main([str(path)], "1.0.0") == 1
     assert json.loads(path.read_text()) == old
-    assert main([str(path)], "0.9.0") == 0
+    assert main([str(path)], "1.0.0rc1") == 0
     assert find_breaking_changes(json.loads(path.read_text()), export_schema()) == []
