@@ -48,7 +48,7 @@ def test_stop_command_of_current_and_earlier_units_is_valid() -> None:
     assert parse_command_line(current.split()) == parse_command_line(["restart", "--by-systemd"]) == "system reload"
 
 
-@pytest.mark.needs("dpkg")
+@pytest.mark.needs("dpkg-deb")
 def test_release_candidate_sorts_before_its_release() -> None:
     versions = [
         to_package_version(version) for version in ("1.0.0rc1", "1.0.0rc1+4000", "1.0.0rc2", "1.0.0", "1.0.0+1")

@@ -37,6 +37,7 @@ SERVICE_PACKAGES = (
     "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
     "apache2,nginx,haproxy,mariadb-server,postgresql,redis-server"
 )
+CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 SUITES = {"12": "bookworm", "13": "trixie"}
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
@@ -104,10 +105,10 @@ chosen /usr/bin/python3.11
 """
 # The commands of docs/guide/install.md, with an archive in place of the clone. The first make must fail with advice,
 # and the last one must find the interpreter by itself, as in an upgrade.
-OLD_PYTHON_INSTALL = """
+OLD_PYTHON_INSTALL = f"""
 set -e
-export SSL_CERT_FILE=/root/ca-certificates.crt PIP_CERT=/root/ca-certificates.crt
-mkdir /opt/hbtui && tar -x -C /opt/hbtui -f {}
+export PIP_CERT={CA_BUNDLE}
+mkdir /opt/hbtui && tar -x -C /opt/hbtui -f {{}}
 make -C /opt/hbtui venv 2>&1 | grep micromamba
 micromamba create -y -p /opt/hbtui-python -c conda-forge python=3.13
 HBTUI_PYTHON=/opt/hbtui-python/bin/python make -C /opt/hbtui venv
@@ -234,7 +235,7 @@ def check_old_python() -> None:
         for system in pair:
             system.run("apt-get update -q && apt-get install -q -y make nftables python3-minimal", internet=True)
             shutil.copy(micromamba, system.path("/usr/local/bin"))
-            upload(system, Path("/etc/ssl/certs/ca-certificates.crt"))  # this host may use a mirror with a private CA
+            shutil.copy(CA_BUNDLE, system.path(CA_BUNDLE))  # this host may use a mirror with a private CA
         check_install(pair, network, OLD_PYTHON_INSTALL, source, report)
 
 

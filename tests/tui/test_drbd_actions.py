@@ -9,7 +9,7 @@ from hbcore.api.errors import make_message
 from hbcore.api.requests.drbd import RecoverSplitBrain
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import ApiStruct
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, JobStatus
 from hbcore.api.schema.status import ReplicaStatus
 from hbtui.state.operation import Operation
 from screens.dialogs.split_brain import SplitBrainDialog
@@ -60,11 +60,11 @@ async def test_actions_are_offered_only_where_they_apply(monkeypatch: pytest.Mon
 
 
 async def test_discarding_a_copy_is_not_offered_for_undo(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def apply_and_follow(*args: object) -> ApplyResult:
-        return ApplyResult(changed=True)
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        return JobStatus(job_id="", result=ApplyResult(changed=True))
 
-    monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply_and_follow)
     async with running_tui(NARROW) as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
         operation = Operation(tui.app.model, RecoverSplitBrain(group=GROUP, discard=NODE1))
         operation.preview = DraftResult(command="")
         outcome = await operation.execute("")

@@ -44,14 +44,13 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
 
 async def test_deletion_requires_a_name_and_a_long_failure_is_shown_in_full(monkeypatch: pytest.MonkeyPatch) -> None:
     async def answer(method: str, params: ApiStruct) -> ApiStruct:
-        return DraftResult(command="hbctl", files={"haresources": ["-old-line"]}, deletes=["shop"])
-
-    async def apply(*arguments: object) -> ApplyResult:
-        return ApplyResult(changed=True, refusal=Message(code="group-not-started", text=f"{'cause ' * 130}last-word"))
+        if method != "apply":
+            return DraftResult(command="hbctl", files={"haresources": ["-old-line"]}, deletes=["shop"])
+        result = ApplyResult(changed=True, refusal=Message(code="group-not-started", text=f"{'cause ' * 130}last-word"))
+        return JobStatus(job_id="", result=result)
 
     async with running_tui(NARROW) as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
         confirm_in_advance(tui)
         dialog = await tui.wait_for_preview()
         assert dialog.sent_at is None and dialog.accepted_names == ["shop"]
@@ -65,15 +64,14 @@ def test_stop_is_not_confirmed_in_advance() -> None:
 
 async def test_result_names_the_node_that_missed_the_change(monkeypatch: pytest.MonkeyPatch) -> None:
     async def answer(method: str, params: ApiStruct) -> ApiStruct:
-        return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
-
-    async def apply(*arguments: object) -> ApplyResult:
+        if method != "apply":
+            return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
         messages = [Message(code="review-written", text="routine"), Message(code="review-down", text="missed-it")]
-        return ApplyResult(changed=True, messages=messages)
+        result = ApplyResult(changed=True, messages=messages)
+        return JobStatus(job_id="", result=result)
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
         confirm_in_advance(tui)
         await tui.shows("missed-it")
         assert "routine" not in tui.text
@@ -113,14 +111,13 @@ async def test_long_diff_scrolls_while_the_buttons_stay_and_a_failed_preview_is_
 
 async def test_undo_is_not_confirmed_in_advance(monkeypatch: pytest.MonkeyPatch) -> None:
     async def answer(method: str, params: ApiStruct) -> ApiStruct:
-        return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
-
-    async def apply(*arguments: object) -> ApplyResult:
-        return ApplyResult(changed=True, undo_id="7")
+        if method != "apply":
+            return DraftResult(command="hbctl", files={"haresources": ["+new-line"]})
+        result = ApplyResult(changed=True, undo_id="7")
+        return JobStatus(job_id="", result=result)
 
     async with running_tui() as tui:
         monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
-        monkeypatch.setattr("hbtui.state.model.apply_and_follow", apply)
         dialog, log = confirm_in_advance(tui), tui.app.model.log
         await tui.until(lambda: dialog not in tui.app.screen_stack)
         tui.app.action_perform("ui.undo")

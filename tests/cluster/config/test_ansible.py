@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.api.sshd import SKIP_BASHRC
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.membership import AUTHKEYS, NODES, wait_members, write_config
 from tests.support.cluster.queries import until, write_file
@@ -24,7 +25,7 @@ printf '#!/bin/sh\\nPYTHONPATH={ROOT} exec {sys.executable} -m hbcore.cli.hbctl 
 chmod +x bin/hbctl
 cat >authorized_keys
 /usr/sbin/sshd -f /dev/null -h {DIR}/host -o AuthorizedKeysFile={DIR}/authorized_keys -o StrictModes=no \\
-    -o PidFile=none -o SetEnv=PATH={DIR}/bin:/usr/sbin:/usr/bin -o 'Subsystem sftp internal-sftp'
+    -o PidFile=none -o 'SetEnv PATH={DIR}/bin:/usr/sbin:/usr/bin {SKIP_BASHRC}' -o 'Subsystem sftp internal-sftp'
 """
 INVENTORY = f"""
 [cluster]

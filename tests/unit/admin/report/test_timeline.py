@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
-from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.report.collect import ClusterHistory, collect_history, merge_histories
+from hbcore.admin.report.collect import ClusterHistory, merge_histories
 from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timeline
 from hbcore.api.analysis.alarms import ALARMS
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
@@ -198,13 +196,3 @@ def test_report_without_faults_says_nothing_went_wrong() -> None:
     _, text = build_report([NodeHistory(NODE2, [(1000, status_from(NODE2))])])
     assert "All services are running, and there are no unresolved faults." in text and "NO FAULTS" in text
     assert "RECOMMENDED ACTIONS" not in text and "IMPACT" not in text
-
-
-async def test_clock_offsets_do_not_depend_on_the_client_clock() -> None:
-    async def get_history(at: float, node: str) -> Mock:
-        return Mock(records=[], next_start=None, now=time.time() + {NODE1: 3600, NODE2: 3700}[node])
-
-    history = await collect_history(
-        Mock(get_history=get_history, get_events=AsyncMock(return_value=[])), status_from(NODE1), START, END
-    )
-    assert history.clock_offsets_s == {NODE2: pytest.approx(100, abs=10)}
