@@ -54,8 +54,7 @@ generate: translations stories snapshots ## regenerate the catalog, stories, sna
 	@$(BIN)/python -m tests.tools.hbctl_reference
 	@$(BIN)/python -m tests.tools.key_reference
 	@$(BIN)/python -m tests.tools.yaml_reference
-	@$(BIN)/python -m tests.tools.heartbeat_cases
-	@$(BIN)/python -m hbcore.api.json_schema docs/reference/api.json
+	@$(BIN)/python -m tests.tools.api_schema docs/reference/api.json
 	@$(BIN)/hbctl config schema >docs/reference/hbcore.yaml.schema.json
 
 stories: ## regenerate the expected output in tests/sim/stories; review it with `git diff`

@@ -29,7 +29,7 @@ from hbcore.cli.install.documentation import render_documentation
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
 DIST_DIR = SOURCE_ROOT / "dist"
 PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
-# One package supports all of these, which covers Debian 12 and 13, Ubuntu 24.04, and RHEL 8 to 10.
+# One package supports all of these, which covers Debian 12 and 13, Ubuntu 24.04, and RHEL 9 and 10.
 PYTHON_VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 GLIBC_VERSION = "2.28"  # that of RHEL 8; the upstream wheels for it are used unmodified
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # kernel name to Debian name

@@ -226,14 +226,17 @@ class SingleNode:
             "eth0", self.now, Heartbeat(header, report, (age_ms,)), self.now - MS if two_way else 0
         )
 
-    def run(self, ms: int, heartbeat: HeartbeatReceived | None = None) -> None:
-        """Advance the time by `ms`, completing probes and delivering a ping reply and `heartbeat` every 100 ms."""
-        for n in range(ms // 20):
-            self.now += 20 * MS
+    def run(self, ms: int, heartbeat: HeartbeatReceived | None = None, step_ms: int = 20) -> None:
+        """Advance the time by `ms`, completing probes and delivering a ping reply and `heartbeat` every 100 ms.
+
+        `step_ms` must divide 100. Long runs are five times as fast with 100.
+        """
+        for elapsed_ms in range(0, ms - step_ms + 1, step_ms):
+            self.now += step_ms * MS
             events: list[Event] = [ReceiveQueueDrained(self.now)]
-            if self.ping_answers and n % 5 == 0:
+            if self.ping_answers and elapsed_ms % 100 == 0:
                 events.append(PingReplied(PING, self.now - MS, self.now))
-            if heartbeat is not None and n % 5 == 0:
+            if heartbeat is not None and elapsed_ms % 100 == 0:
                 echo = self.now - MS if heartbeat.echo_sent_ns else 0
                 events.append(replace(heartbeat, at_ns=self.now, echo_sent_ns=echo))
             due = [p for p in self._probes if self.now - p[0] >= 95 * MS]

@@ -33,7 +33,7 @@ def set_httpd_policy(node: SingleNode, **changes: object) -> None:
 def monitored_owner(**options: object) -> SingleNode:
     """Return an owner on which a monitor has reported httpd as running, so that its status is trusted."""
     node = owner_node(**options)  # type: ignore[arg-type]
-    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4), step_ms=100)
     assert resource_state(node).has_said_running
     node.effects.clear()
     return node
@@ -42,7 +42,7 @@ def monitored_owner(**options: object) -> SingleNode:
 def crash_resource(node: SingleNode, name: str = "httpd") -> None:
     """Make a resource stop unexpectedly, and run for one monitor interval."""
     node.started.discard(name)
-    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
 
 
 def starts_and_stops(node: SingleNode) -> list[str]:
@@ -56,7 +56,7 @@ def starts_and_stops(node: SingleNode) -> list[str]:
 def test_service_is_monitored_every_ten_seconds_but_its_address_is_not() -> None:
     node = owner_node()
     node.effects.clear()
-    node.run(3 * MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    node.run(3 * MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4), step_ms=100)
     operations = [e for e in node.effects if isinstance(e, RunOperation)]
     assert [(e.operation, e.resource.name, e.timeout_ns) for e in operations] == [("status", "httpd", 20 * SECOND)] * 3
 
@@ -65,7 +65,7 @@ def test_zero_monitor_interval_disables_monitoring() -> None:
     node = monitored_owner()
     set_httpd_policy(node, monitor_ns=0)
     resource_state(node).schedule_early_monitor(node.now)
-    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     assert node.resources_run("status") == []
 
 
@@ -126,7 +126,7 @@ def test_expired_failures_do_not_count_toward_a_move() -> None:
     set_httpd_policy(node, failure_timeout_ns=15 * SECOND)
     for _ in range(6):
         crash_resource(node)
-        node.run(2 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+        node.run(2 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     assert node.group.is_owner and resource_state(node).failures == 6 and "moving" not in node.codes
 
 
@@ -135,7 +135,7 @@ def test_restarts_are_unlimited_while_the_peer_cannot_take_the_group() -> None:
     node = monitored_owner()
     for _ in range(6):
         node.started.discard("httpd")
-        node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4, mode=NodeMode.STANDBY))
+        node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4, mode=NodeMode.STANDBY), step_ms=100)
     assert node.codes.count("resource-failed") == 6 == node.codes.count("group-started")
     assert node.group.phase is GroupPhase.RUNNING and not node.group.lifecycle.failed, (
         "a successful restart must not mark the node as failed"
@@ -189,7 +189,7 @@ def test_unknown_status_is_retried_soon_and_fails_the_second_time() -> None:
 def test_pending_monitor_does_not_delay_a_stop_and_its_late_result_is_ignored() -> None:
     node = monitored_owner()
     node.slow = True
-    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     (monitor,) = [e for e in node.effects if isinstance(e, RunOperation)]
     node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     node.run(40, node.heartbeat(epoch=4))
@@ -202,7 +202,7 @@ def test_failed_stop_during_recovery_eventually_blocks_the_group() -> None:
     node = monitored_owner()
     node.stop_outcome = OperationOutcome.FAILED
     node.status_outcome = OperationOutcome.UNKNOWN
-    node.run(60_000, node.heartbeat(epoch=4))
+    node.run(60_000, node.heartbeat(epoch=4), step_ms=100)
     assert (
         node.group.phase is GroupPhase.BLOCKED and node.resources_run("start") == [] and node.group.ownership.assigned
     )
@@ -211,7 +211,7 @@ def test_failed_stop_during_recovery_eventually_blocks_the_group() -> None:
 def test_each_operation_uses_the_timeout_from_the_resource_policy() -> None:
     policy = ResourcePolicy(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
     node = owner_node(extra_resources=(replace(MAILER, policy=policy),))
-    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4), step_ms=100)
     node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     node.run(200, node.heartbeat(epoch=4))
     timeouts = {
@@ -281,7 +281,7 @@ def test_failing_mailto_resource_does_not_block_the_group(kind: str) -> None:
         "mailer",
     ]
     assert "notification-failed" in node.codes and not node.group.lifecycle.failed
-    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     assert "resource-failed" not in node.codes
     plan = node.engine.plan(node.now, Command(CommandVerb("group-stop"), "", "web"))
     node.step(CommandReceived(1, plan, Actor()))
@@ -300,7 +300,7 @@ def test_unresponsive_server_or_missing_script_causes_no_recovery_or_move(outcom
     """The peer would depend on the same hung file server, and a resource cannot be stopped without its script."""
     node = monitored_owner()
     node.status_outcome = outcome
-    node.run(5 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    node.run(5 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     assert starts_and_stops(node) == [] and node.codes == ["status-unknown"] and resource_state(node).failures == 0
     node.status_outcome = OperationOutcome.STOPPED
     crash_resource(node)
