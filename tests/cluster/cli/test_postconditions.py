@@ -59,26 +59,21 @@ def runs_database(c: Cluster, node: str) -> bool:
     return c.run(node, "test", "-e", "/run/db").code == 0
 
 
-def test_move_succeeds_only_if_the_group_starts_on_the_target(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "move", GROUP, "node2").code == 0
-    assert runs_database(c, "node2") and not runs_database(c, "node1")
-    c.run("node1", "touch", "/run/broken")
-    moved = c.hbctl("node2", "group", "move", GROUP, "node1", "--json")
-    assert moved.code == 1
-    assert "start-failed-on-node" in [message["code"] for message in json.loads(moved.out)["result"]["messages"]]
-
-
-def test_repeated_commands_succeed_on_any_node_and_change_nothing(c: Cluster) -> None:
+def test_move_must_start_the_group_and_repeated_commands_change_nothing(c: Cluster) -> None:
     def is_changed(node: str, *words: str) -> bool:
         result = c.hbctl(node, *words, "--json")
         assert result.code == 0, result
         return bool(json.loads(result.out)["changed"])
 
     assert is_changed("node1", "group", "move", GROUP, "node2") and not is_changed("node2", "takeover")
+    assert runs_database(c, "node2") and not runs_database(c, "node1")
     c.run("node1", "touch", "/run/broken")
-    assert c.hbctl("node2", "group", "move", GROUP, "node1").code == 1
+    moved = c.hbctl("node2", "group", "move", GROUP, "node1", "--json")
+    assert moved.code == 1
+    assert "start-failed-on-node" in [message["code"] for message in json.loads(moved.out)["result"]["messages"]]
     c.run("node1", "rm", "/run/broken")
-    assert is_changed("node2", "group", "cleanup", GROUP) and runs_database(c, "node1")
+    assert is_changed("node2", "group", "cleanup", GROUP)
+    assert is_changed("node2", "group", "unpin", GROUP) and runs_database(c, "node1")
     until(lambda: c.status("node2")["nodes"][0]["unreachable"] is None, 30)
     after = last_event_id(c, "node2")
     for words in (("online", "node1"), ("group", "unpin", GROUP), ("group", "cleanup", GROUP), ("maintenance", "off")):

@@ -239,11 +239,7 @@ def switch_over_and_back(c: Cluster, ip: str) -> None:
 
 
 def test_address_moves_between_nodes_that_are_real_servers(both: tuple[Cluster, str]) -> None:
-    """The old owner keeps the address on lo, but stops announcing it."""
-    switch_over_and_back(*both)
-
-
-def test_restarted_daemon_does_not_treat_address_on_lo_as_a_running_group(both: tuple[Cluster, str]) -> None:
+    """The old owner keeps the address on lo without announcing it. A restarted daemon does not adopt it from there."""
     c, ip = both
     c.kill("node2", "hbcore")
     start_hbcored(c, "node2")
