@@ -28,6 +28,7 @@ from hbcore.api.analysis.alarms import (
 from hbcore.api.analysis.incidents import SAME_FAULT_S, Incident
 from hbcore.api.analysis.node_losses import TAKEN_OVER
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
+from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.messages.coded_text import get_argument
@@ -156,7 +157,7 @@ def update_notifications(
         level = _find_due_level(entry, triggers.get(key, ()), status, now)
         has_spread = _has_spread(entry, triggers.get(key, ()), status, now)
         if not warming_up and not is_recovering and _is_resolution_due(entry, status, now):
-            entry = replace(entry, resolved=True)
+            entry = replace(entry, resolved=True, cause=_describe_resolved_cause(entry, status))
             due.append(entry)
         elif entry.incident is not None and (level > entry.notified_level or has_spread):
             entry = replace(_mark_notified(entry, status.node, level), cause=entry.incident.cause)
@@ -324,10 +325,28 @@ def _clear_entry(entry: Notification | None, repaired: Incident | None, at: floa
         entry = replace(entry, cleared_at=now, until=at, reached_at=(), parts={})
     if entry.resolved:
         return None if now - entry.cleared_at > RESOLVED_RETENTION_S else entry
-    # An earlier fault may have the same key.
-    if repaired is not None and repaired.state == "ok" and (repaired.since or 0.0) > entry.since - SAME_FAULT_S:
+    if repaired is not None and _is_repair_of(entry, repaired):
         return replace(entry, incident=repaired)
     return entry
+
+
+def _is_repair_of(entry: Notification, incident: Incident) -> bool:
+    """True if an incident with the entry's key is its repair, not that of an earlier fault or of only some nodes."""
+    if incident.state != "ok" or (incident.since or 0.0) <= entry.since - SAME_FAULT_S:
+        return False
+    reported = entry.incident
+    return reported is None or not reported.is_contact_loss or set(reported.nodes) <= set(incident.nodes)
+
+
+def _describe_resolved_cause(entry: Notification, status: ClusterStatus) -> Message:
+    """Return what has ended. Of nodes that were lost together, those that are still away have a new incident."""
+    incident = entry.incident
+    if incident is None or not incident.is_contact_loss or incident.kind == "no-quorum":
+        return entry.cause
+    returned = [node for node in incident.nodes if node in status.reachable_nodes]
+    if not returned or returned == incident.nodes:
+        return entry.cause
+    return make_message("incident-node-lost", node=", ".join(returned))
 
 
 def _list_senders(status: ClusterStatus) -> list[str]:

@@ -780,6 +780,8 @@ class DaemonLoop:
         if hasattr(self, "_server"):
             self._server.publish_event(event)
             self._alerts.record_event(event)
+            if event.code == "peer-two-way" and event.node == self._hello.node:  # a partition may have hidden them too
+                self._fencer.recheck_failed_devices()
 
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices

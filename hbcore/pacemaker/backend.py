@@ -51,6 +51,7 @@ from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done
+from hbcore.api.undo_id import decode_record
 from hbcore.history.event_log import EventLog
 from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
@@ -331,7 +332,8 @@ class PacemakerBackend:
         if command_id in self._unfinished_moves:
             self._unfinished_moves.remove(command_id)
             if action.verb == UNDO_VERB:
-                await planner.patch_cib(undo.remove_returns)
+                changes = decode_record(action.undo_id).changes
+                await planner.patch_cib(lambda cib: undo.end_returns(cib, changes))
             else:
                 notice = await pins.finish_move(action, self._observation)
             await self.refresh()

@@ -139,7 +139,7 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         constraints.remove_overrides(cib, {item.get("id", "") for item in element.iter()})
 
     def end_return(cib: Element) -> None:  # crm_resource --move replaces only its own constraint
-        undo.remove_returns(cib, group)
+        undo.remove_returns(cib, [group])
 
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),

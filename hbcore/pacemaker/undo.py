@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import copy
 import hashlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree import ElementTree
@@ -183,7 +183,7 @@ def restore_settings(cib: Element, changes: Sequence[StateChange], now: Observat
     now_s = now.status.at
     current = read_settings(now)
     write_overrides(cib, {change.key: change.before.at(now_s) for change in changes if change.before != change.after})
-    remove_returns(cib)
+    end_returns(cib, changes)
     for change in changes:
         if change.kind is SettingKind.LOCATION and not change.before.matches(current.get(change.key, Setting()), now_s):
             end_s = int(now_s) + RETURN_LIFETIME_S
@@ -191,12 +191,21 @@ def restore_settings(cib: Element, changes: Sequence[StateChange], now: Observat
             _add_constraint(cib, f"{MOVE_ID_PREFIX}{change.subject}{RETURN_ID_SUFFIX}", change.subject, pin)
 
 
-def remove_returns(cib: Element, group: str = "") -> None:
-    """Remove the temporary constraints of `restore_settings`: all of them, or that of one group."""
+def end_returns(cib: Element, changes: Sequence[StateChange]) -> None:
+    """Remove the temporary constraints for the groups in one undo record. Those of a concurrent undo remain."""
+    remove_returns(cib, {change.subject for change in changes if change.kind is SettingKind.LOCATION})
+
+
+def remove_returns(cib: Element, groups: Container[str] | None = None) -> None:
+    """Remove the temporary constraints of `restore_settings`: all of them, or those of some groups."""
+    removed = [item for item in _list_returns(cib) if groups is None or item.get("rsc", "") in groups]
     for section in cib.iterfind("configuration/constraints"):
-        for item in section.findall("rsc_location"):
-            if item.get("id") == f"{MOVE_ID_PREFIX}{group or item.get('rsc')}{RETURN_ID_SUFFIX}":
-                section.remove(item)
+        section[:] = [item for item in section if item not in removed]
+
+
+def _list_returns(cib: Element) -> list[Element]:
+    constraints = cib.iterfind("configuration/constraints/rsc_location")
+    return [item for item in constraints if item.get("id") == f"{MOVE_ID_PREFIX}{item.get('rsc')}{RETURN_ID_SUFFIX}"]
 
 
 def write_overrides(cib: Element, settings: Settings) -> None:
@@ -256,6 +265,9 @@ def restore_configuration(cib: Element, digest: bytes) -> None:
     if earlier is None:
         raise ControlError("pcmk-undo-not-archived", path=CIB_DIR)
     remove_returns(earlier)
+    resources = meta.index_resources(earlier)
+    for section in earlier.iterfind("configuration/constraints"):  # another undo may be in progress
+        section.extend(item for item in _list_returns(cib) if item.get("rsc") in resources)
     current = read_overrides(cib)
     archived = read_overrides(earlier)
     differing = (key for key in {**archived, **current} if archived.get(key) != current.get(key))

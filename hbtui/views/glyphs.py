@@ -114,6 +114,7 @@ NODE_STYLES = {
     "unclean": StateStyle("bad", "bad", "UNCLEAN"),
     "fencing": StateStyle("fence", "alarm", "fencing"),
     "unreachable": StateStyle("bad", "bad", "unreachable"),
+    "unknown": _UNKNOWN_STYLE,
 }
 CONTACT_STYLES = {
     "self": ("muted", "self"),

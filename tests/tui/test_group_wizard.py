@@ -188,7 +188,8 @@ async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
     async with running_wizard(tmp_path, monkeypatch) as tui:
         wizard = await open_wizard(tui, "a")
         tui.type("/pgsql", "enter")
-        await tui.until(lambda: "arg.pgctl" in wizard.form.rows)
+        # The page takes the focus after its rows exist, and would take it back from the password.
+        await tui.until(lambda: "arg.pgctl" in wizard.form.rows and wizard.form.has_focus_within)
         address, database = wizard.draft.resources
         wizard.form.set_values({"arg.pgctl": "/missing/pg_ctl"})
         wizard.form.focus_field("arg.monitor_password")

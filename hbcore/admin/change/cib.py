@@ -147,7 +147,7 @@ def plan_cib_undo(context: AdminContext, record: UndoRecord) -> ChangePlan:
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         result = plan.apply(on_progress)
         if context.wait:
-            asyncio.run(planner.patch_cib(undo.remove_returns))
+            asyncio.run(planner.patch_cib(lambda cib: undo.end_returns(cib, record.changes)))
         return result
 
     return replace(plan, apply=apply)

@@ -66,7 +66,8 @@ def plan_file_change(
         )
 
     def complete(plan: ChangePlan) -> ChangePlan:
-        return add_adoption(plan, context, draft).add_findings([*used_addresses, *_list_warnings(draft)])
+        findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft)]
+        return add_adoption(plan, context, draft).add_findings(findings)
 
     draft = msgspec.structs.replace(prepare(after, ha_cf), restore=restore)
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
@@ -101,6 +102,18 @@ def _check_new_addresses(draft: Changeset, context: AdminContext) -> list[Config
     from hbcore.admin.check.addresses import find_used_addresses  # slow to load
 
     return find_used_addresses(addresses, "haresources")
+
+
+def _warn_of_lost_fencing(draft: Changeset) -> Iterator[ConfigFinding]:
+    """Yield a warning for each server from which the change takes its last fence device."""
+    if draft.has_errors:
+        return
+    config = parse_draft(draft.after)
+    was_fenceable = parse_draft(draft.before).fenceable_nodes
+    for node in config.resource_nodes:
+        if node in was_fenceable and node not in config.fenceable_nodes:
+            text = coded("fence-protection-lost", node=node)
+            yield ConfigFinding(severity="warning", code="fence-protection-lost", text=text, location="hbcore.yaml")
 
 
 def _list_warnings(draft: Changeset) -> Iterator[ConfigFinding]:

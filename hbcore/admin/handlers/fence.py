@@ -219,8 +219,6 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
         editor.yaml = yaml_edit.remove_item(editor.yaml, path, index)
     if not matches:
         editor.notes.append(make_absence_note(ControlError("fence-no-match", node=node), "hbcore.yaml"))
-    elif len(matches) == len(entries) and node in config.resource_nodes:
-        editor.notes.append(make_finding("warning", "fence-protection-lost", node=node))
     elif len(matches) < len(entries):
         editor.notes.append(make_finding("warning", "fence-fallback-lost", node=node))
     return _plan_with_protection(editor)

@@ -52,13 +52,23 @@ def build_down_metrics(timestamp: float) -> list[Metric]:
     return [_make_gauge("hbcore_up", 0), _make_gauge("hbcore_data_timestamp_seconds", timestamp)]
 
 
-def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
-    """Return the metrics for a status and for `directors`, the load balancers of the node that reported it."""
+def build_metrics(
+    status: ClusterStatus, directors: Sequence[LvsDirector] = (), view: ClusterStatus | None = None
+) -> list[Metric]:
+    """Return the metrics of one node.
+
+    Args:
+        status: The node's own status.
+        directors: Its load balancers.
+        view: The merged view of the cluster, which determines the health. The default is `status`.
+    """
+    health = evaluate_health(view or status)
     cluster_label = {"cluster": get_cluster_label(status)}
     metrics = [
         _make_gauge("hbcore_up", 1),
         _make_gauge("hbcore_data_timestamp_seconds", status.at),
         _make_gauge("hbcore_info", 1, node=status.node, software=status.software),
+        Metric("hbcore_health", _make_state_samples(health.state, get_args(HealthState))),
         *_build_cluster_metrics(status),
         *_build_node_metrics(status),
         *_build_link_metrics(status),
@@ -105,7 +115,6 @@ def format_metrics(metrics: Iterable[Metric]) -> str:
 
 
 def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
-    yield Metric("hbcore_health", _make_state_samples(evaluate_health(status).state, get_args(HealthState)))
     yield _make_gauge("hbcore_quorum", status.quorum.quorate)
     yield _make_gauge("hbcore_quorum_votes", status.quorum.votes)
     yield _make_gauge("hbcore_quorum_votes_expected", status.quorum.expected)

@@ -14,6 +14,7 @@ from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
+from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import ReleaseServices
 from hbcore.api.requests.base import ChangeRequest
@@ -31,8 +32,6 @@ from hbcore.model.keys import TUNNEL_FILES
 from hbcore.tunnel import credentials
 
 CONTACT_TIMEOUT_S = 10.0
-# A node that has just joined may not have reached all other nodes yet, nor fetched the committed version.
-JOINING_ALARMS = ("peer-alarm-contact", "alarm-config-outdated")
 POLL_INTERVAL_S = 0.25
 WAIT_TIMEOUT_S = 120.0
 
@@ -244,11 +243,12 @@ def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
 
 
 def collect_node_problems(host: Host, nodes: Sequence[str]) -> list[Message]:
-    """Return the alarms of `nodes`, as `host` sees them, after waiting a moment for the `JOINING_ALARMS` to end."""
+    """Return the alarms of `nodes`, as `host` sees them, after waiting a moment for those of a join to end."""
     deadline = time.monotonic() + CONTACT_TIMEOUT_S
     while True:
         problems = list(_list_alarms(read_status(host), nodes))
-        if time.monotonic() > deadline or all(problem.code not in JOINING_ALARMS for problem in problems):
+        is_joining = any(get_alarm_kind(problem.code).is_part_of_join for problem in problems)
+        if not is_joining or time.monotonic() > deadline:
             return problems
         time.sleep(POLL_INTERVAL_S)
 

@@ -138,6 +138,7 @@ class AlarmKind(Struct, frozen=True):
         is_peer_alive: It means that a node without heartbeats still answers, and may be serving the group.
         is_summary: It stands for the alarms of a peer whose details are not known.
         is_restatement: It only repeats what an alarm of the same incident says better.
+        is_part_of_join: A node that has just joined may have it for a moment.
         is_migratable: It does not prevent a migration to Pacemaker, which carries the condition over.
         is_diagnosed: `hbctl doctor` finds the same problem by itself.
         fix: The message with which `hbctl doctor` says what to do; "" if the text of the alarm does.
@@ -153,6 +154,7 @@ class AlarmKind(Struct, frozen=True):
     is_peer_alive: bool = False
     is_summary: bool = False
     is_restatement: bool = False
+    is_part_of_join: bool = False
     is_migratable: bool = False
     is_diagnosed: bool = False
     fix: str = ""
@@ -180,7 +182,7 @@ ALARMS: dict[str, AlarmKind] = {
     "pcmk-node-unclean":            AlarmKind("node-lost", "critical", "", SOON),
     "pcmk-node-fencing":            AlarmKind("node-lost", "critical", "", SOON),
     "pcmk-why-no-dc":               AlarmKind("no-coordinator", "critical", "", SOON, "contact"),
-    "split-partition":              AlarmKind("disagreement", "critical", "", None, "contact"),
+    "split-partition":              AlarmKind("disagreement", "critical", "", None, "contact", is_redundancy_only=True),
     "split-partial-partition":      AlarmKind("disagreement", "critical", "", None, "contact", is_redundancy_only=True),
     "split-one-way":                AlarmKind("disagreement", "warning", "", None, "contact"),
     "split-location-mismatch":      AlarmKind("disagreement", "warning", "", None, "contact"),
@@ -240,7 +242,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-config-invalid":         AlarmKind("config", "warning", "", LATER),
     "why-edited-here":              AlarmKind("config", "warning", "group", LATER),
     "alarm-config-edited":          AlarmKind("config", "warning", "", None),
-    "alarm-config-outdated":        AlarmKind("config", "warning", "", None),
+    "alarm-config-outdated":        AlarmKind("config", "warning", "", None, is_part_of_join=True),
     "alarm-config":                 AlarmKind("config", "warning", "", None),
     "why-config-differs":           AlarmKind("config", "warning", "group", None),
     "alarm-membership-change":      AlarmKind("membership", "warning", "", None),
@@ -336,7 +338,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-real-server":            AlarmKind("real-server", "warning", "balancer", LATER),
     "alarm-director":               AlarmKind("balancer", "warning", "balancer", LATER),
     # What a peer's heartbeats say about its alarms. It sends the alerts for them itself, unless it is a witness.
-    "peer-alarm-contact":           replace(_SUMMARY, cause="link", follows="contact"),
+    "peer-alarm-contact":           replace(_SUMMARY, cause="link", follows="contact", is_part_of_join=True),
     "peer-alarm-ping":              replace(_SUMMARY, cause="ping"),
     "peer-alarm-fence-device":      replace(_SUMMARY, cause="fence-device"),
     "peer-alarm-config-diverged":   replace(_SUMMARY, cause="config-diverged", severity="critical"),

@@ -50,8 +50,8 @@ NAME_LIMITS = (40, 20, 14, 10, 7)  # characters; names are cut further until the
 REPAIRED_RETENTION_S = 600.0  # a node that was fenced, or lost its groups, is reported for this long after its return
 SAME_FAULT_S = 5.0  # the nodes notice one fault within this time of each other
 FAILURES_COUNTED = "failures-counted"
+FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
 
-_FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced")
@@ -182,7 +182,7 @@ class _Cluster:
         self._parents = {r.name.partition("@")[0]: g.name for g in status.groups if g.kind for r in g.resources}
         self.failures: dict[str, ClusterEvent] = {}  # the latest, by group
         self.stop_failures: dict[str, ClusterEvent] = {}
-        for event in sorted((event for event in events if event.code in _FAILURE_EVENTS), key=lambda event: event.at):
+        for event in sorted((event for event in events if event.code in FAILURE_EVENTS), key=lambda event: event.at):
             self.failures[self.find_group(event.subject)] = event
             if is_stop_failure(event):
                 self.stop_failures[self.find_group(event.subject)] = event
@@ -236,7 +236,7 @@ class _Cluster:
             kind = ALARMS["alarm-fence-device"]
         elif problem.code == "pcmk-failed" and get_argument(problem.coded, "task") == "stop":
             kind = ALARMS["why-stop-fails"]
-        elif problem.code == "health-node" and self.nodes[problem.subject].state == "joining":
+        elif problem.code == "health-node" and self.nodes[problem.subject].state in ("joining", "unknown"):
             kind = AlarmKind("node-joining", "warning", "", None, "node")
         is_about_group = CAUSES[kind.cause].scope == "group" or kind.flag == "group" or kind.follows == "redundancy"
         return _Finding(problem, kind, group if is_about_group else "", alarm)
@@ -630,7 +630,7 @@ class _Narrator:
         draft = self._draft
         began_at = min(self._list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
         groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
-        failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in _FAILURE_EVENTS}
+        failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in FAILURE_EVENTS}
         selected: dict[str, Outage] = {}
         outages = self._cluster.outages
         candidates = outages if draft.is_contact_loss else sorted(groups | failed)
@@ -731,7 +731,6 @@ class _Narrator:
 
     def _classify_contact_loss(self) -> str:
         draft = self._draft
-        contacts = {node.contact for node in self._status.nodes if node.name in draft.lost}
         loss = draft.loss
         is_single = len(draft.lost) == 1  # what is known about one node does not apply to the others
         state = loss.fence_state if loss is not None and is_single else ""
@@ -753,6 +752,12 @@ class _Narrator:
             return "node-confirmed-off"
         if any(_get_nested_code(alarm.coded) == "pcmk-alarm-unclean-alive" for alarm in self._alarms):
             return "node-unclean"
+        return self._classify_silence()
+
+    def _classify_silence(self) -> str:
+        """Return the kind of a loss without fencing, from what is still heard of the lost nodes."""
+        draft = self._draft
+        contacts = {node.contact for node in self._status.nodes if node.name in draft.lost}
         diagnosed = self._find_diagnosis()
         if diagnosed is not None and _get_nested_code(_get_diagnosis(diagnosed)) in _FIREWALL_DIAGNOSES:
             return "firewall"
@@ -831,15 +836,25 @@ class _Narrator:
         if running := [name for name in draft.lost if name not in self._silent_nodes]:
             return self._advise("repair-network", view="links", node=", ".join(running))
         if kind == "no-quorum":
-            if self._status.is_pacemaker or self._cluster.nodes[self._status.node].witness:
-                return self._advise("restore-nodes", node=node)
-            return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
+            if self._may_force_quorum():
+                return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
+            return self._advise("restore-nodes", node=node)
+        return self._advise_on_silent_nodes(kind, node)
+
+    def _may_force_quorum(self) -> bool:
+        """True if forcing quorum may be offered. A node that has just started knows nothing about the others."""
+        if self._status.is_pacemaker or self._cluster.nodes[self._status.node].witness:
+            return False
+        return all(node.contact != "never" for node in self._status.nodes)
+
+    def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:
+        """Return the advice for nodes that may be off, if no group waits for a proof of that. `node` lists them."""
         if deferred := [item.group for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group]:
             group = self._cluster.groups[deferred[0]]
             action = Action(verb="group-start", group=group.name)
             return self._advise("start-group", action=action, node=node, group=group.display_name)
         held = [item.group for item in self._findings if item.code == "maintenance-owner-lost" and item.group]
-        if held and all(map(self._cluster.is_known_off, draft.lost)):
+        if held and all(map(self._cluster.is_known_off, self._draft.lost)):
             return self._advise("start-or-resume", node=node, group=self._cluster.groups[held[0]].display_name)
         if kind == "node-fencing":
             return self._advise("await-fencing", view="events", node=node)

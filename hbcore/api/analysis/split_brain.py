@@ -110,7 +110,7 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
         active_since,
         {node: frozenset(names) for node, names in groups_by_node.items()},
         {node.name: node.contact for node in status.nodes if node.name != status.node},
-        frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.reasons)),
+        frozenset(node.name for node in status.nodes if node.is_declared_off),
         interval_s,
     )
 

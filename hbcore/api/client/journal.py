@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from msgspec.structs import replace
 
+from hbcore.api.analysis.incidents import FAILURE_EVENTS
 from hbcore.api.client.connection import ApiClient
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.agents import JournalExcerpt, JournalParams
@@ -16,7 +17,6 @@ from hbcore.messages.coded_text import coded, get_argument
 
 MAX_JOURNALS = 12  # each takes a process on its node for every poll
 MAX_EVENTS = 1000
-_FAILURE_CODES = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
 _UNIT_CLASSES = ("systemd:", "service:")
 _CLASSES_WITHOUT_UNITS = ("address", "ocf:", "stonith:")  # any other script may pass its operations to a unit
 
@@ -33,7 +33,7 @@ def list_journal_nodes(
     for event in events:
         if event.subject not in (group.name, name):
             continue
-        if event.code in _FAILURE_CODES and get_argument(event.coded, "resource") == name:
+        if event.code in FAILURE_EVENTS and get_argument(event.coded, "resource") == name:
             failed_on = event.node
         elif event.code in ("group-stopped", "pcmk-done"):
             stopped_on = event.node

@@ -249,12 +249,21 @@ async def fetch_cluster_view(
         target: The target of `client`, from which the routes to the other nodes are derived.
         tool: The name of this program, for "hello".
         compare: Connect to every node to look for contradictions, which may take seconds. If False, this is done only
-            to confirm that a group runs in two partitions.
+            if it could reveal or confirm that a group runs in two partitions.
     """
     status = await client.get_full_status()
-    if compare or list_duplicates(status):
+    # SSH may reach a node that the daemons' tunnel does not.
+    has_own_routes = not resolve_node_target("", target).is_local
+    if compare or list_duplicates(status) or (has_own_routes and _has_unaccounted_server(status)):
         return await _add_split_brain_alarms(client, status, target, tool)
     return status
+
+
+def _has_unaccounted_server(status: ClusterStatus) -> bool:
+    """True if a lost server has sent no status and is not known to be off, so that it may be running groups."""
+    answering = {node for partition in status.other_partitions for node in partition.nodes}
+    lost = [node for node in status.nodes if node.contact == "lost" and not node.witness]
+    return any(node.name not in answering and not node.is_declared_off for node in lost)
 
 
 async def fetch_incidents(client: ApiClient, status: ClusterStatus) -> list[Incident]:

@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType
 from hbcore.api.schema.base import ApiStruct, Message, TextStruct
 from hbcore.messages.coded_text import MessageRef
 
-NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
+NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing", "unknown"]
 LinkState = Literal["up", "late", "one-way", "down"]
 CheckState = Literal["passing", "failing", "unknown", "follower"]
 ReplicationState = Literal[
@@ -139,8 +139,8 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     """A cluster node, as seen by the responding node.
 
     Attributes:
-        state: "joining" if the node has not been heard yet or has not finished joining. "unclean" if resources may be
-            running there unmanaged. "fencing" occurs only with Pacemaker.
+        state: "unknown" if the node has not been heard yet, and `initdead` has not passed. "unclean" if resources may
+            be running there unmanaged. "fencing" occurs only with Pacemaker.
         contact: The responding node's heartbeat contact with this node.
             "self": It is the responding node.
             "two-way": Each receives the other's heartbeats.
@@ -187,6 +187,11 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     addresses: list[str] = []
     attributes: dict[str, str] = {}
     witness: bool = False
+
+    @property
+    def is_declared_off(self) -> bool:
+        """True if hbcored has lost the node, and it has been fenced or confirmed off since."""
+        return any(reason.code == "declared-off" for reason in self.reasons)
 
 
 class LinkStatus(TextStruct, frozen=True, kw_only=True):

@@ -69,7 +69,7 @@ def logs(
     """Print the stored output of a resource's operations or of hooks, and a unit's journal. Fail if there is none."""
 
     async def fetch_logs(client: ApiClient) -> _Logs:
-        status = await client.get_status()
+        status = await client.get_full_status()
         if resource != HOOKS_RESOURCE:
             parent, name = name_matching.resolve_resource(resource, group, status)
             groups = [parent]
@@ -118,7 +118,7 @@ def _follow_journals(invocation: Invocation, found: _Logs) -> None:
     async def poll(client: ApiClient) -> None:
         nonlocal reported
         while True:
-            excerpts = await found.follower.fetch(client, await client.get_status())
+            excerpts = await found.follower.fetch(client, await client.get_full_status())
             news = [item for item in excerpts if item.entries or (item.error and item.error.text not in reported)]
             reported = {excerpt.error.text for excerpt in excerpts if excerpt.error is not None}
             if invocation.json and news:

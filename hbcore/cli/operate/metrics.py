@@ -21,8 +21,10 @@ from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
 from hbcore.api.client.public import ApiClient, ControlError, parse_target, query_node
 from hbcore.api.schema.lvs import LvsDirector
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.hbctl import EXIT_CODES
+from hbcore.cli.operate.status import fetch_status
 from hbcore.cli.output import EXIT_NO_DAEMON, EXIT_OK, print_json, print_notice
 from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.host.storage import atomic_file
@@ -75,7 +77,7 @@ def metrics(invocation: Invocation, output: str | None, listen: tuple[str, int] 
 async def collect_metrics(invocation: Invocation) -> list[Metric]:
     """Query the daemon and return its metrics, or `hbcore_up 0` if it does not answer."""
     try:
-        return await query_as_viewer(invocation, _fetch_metrics)
+        return await query_as_viewer(invocation, lambda client: _fetch_metrics(invocation, client))
     except ControlError as error:
         if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) != EXIT_NO_DAEMON:
             raise
@@ -97,17 +99,25 @@ async def _collect_for_scrape(invocation: Invocation) -> list[Metric]:
         return prometheus.build_down_metrics(time.time())
 
 
-async def _fetch_metrics(client: ApiClient) -> list[Metric]:
+async def _fetch_metrics(invocation: Invocation, client: ApiClient) -> list[Metric]:
     status = await client.get_status()
-    directors: list[LvsDirector] = []
-    supported = client.hello.capabilities is not None and "directors" in client.hello.capabilities.queries
-    if supported and any(
-        resource.name.startswith(DIRECTOR_AGENTS) for group in status.groups for resource in group.resources
-    ):
-        with contextlib.suppress(ControlError, TimeoutError):  # this also queries the peers, which may be down
-            async with asyncio.timeout(DIRECTORS_TIMEOUT_S):
-                directors = await client.get_directors()
-    return prometheus.build_metrics(status, [director for director in directors if director.node == status.node])
+    # Both wait for peers that may be down, so one after the other could exceed TIMEOUT_S.
+    view, directors = await asyncio.gather(fetch_status(invocation, client), _fetch_directors(client, status))
+    return prometheus.build_metrics(status, directors, view)
+
+
+async def _fetch_directors(client: ApiClient, status: ClusterStatus) -> list[LvsDirector]:
+    """Return the responding node's load balancers, or none if it does not answer in time."""
+    capabilities = client.hello.capabilities
+    if capabilities is None or "directors" not in capabilities.queries:
+        return []
+    if not any(resource.name.startswith(DIRECTOR_AGENTS) for group in status.groups for resource in group.resources):
+        return []
+    try:
+        async with asyncio.timeout(DIRECTORS_TIMEOUT_S):
+            return [director for director in await client.get_directors() if director.node == status.node]
+    except (ControlError, TimeoutError):
+        return []
 
 
 async def query_as_viewer(invocation: Invocation, request: Callable[[ApiClient], Awaitable[T]]) -> T:

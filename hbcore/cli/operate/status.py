@@ -93,8 +93,10 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
         nonlocal shown
         if not is_screen and content == shown:
             return False
-        if not invocation.json:
-            sys.stdout.write(_CLEAR_SCREEN if is_screen else "" if shown is None else "\n")
+        if is_screen:
+            sys.stdout.write(_CLEAR_SCREEN)
+        elif shown is not None and not invocation.json:
+            sys.stdout.write("\n")
         shown = content
         return True
 
@@ -113,8 +115,7 @@ def _watch_status(invocation: Invocation, *, wide: bool) -> None:
             if shown is None:
                 raise
             if begin_frame(error.code):
-                text = format_message("show-disconnected", error=error)
-                print_json({"error": error.message}) if invocation.json else print_lines([text])
+                _print_entry(invocation, {"error": error.message}, format_message("show-disconnected", error=error))
         time.sleep(RECONNECT_S)
 
 
@@ -145,7 +146,7 @@ def events(
     current, found = invocation.query_api(lambda client: _fetch_events(client, params))
     width = max((len(event.node) for event in found), default=0)
     for event in found:
-        print_json(event) if invocation.json else print_lines([render.format_event(event, width)])
+        _print_entry(invocation, event, render.format_event(event, width))
     for peer in current.nodes:
         if peer.unreachable is not None and peer.state != "offline":
             text = format_message("events-unavailable", node=peer.name, reason=peer.unreachable.text)
@@ -219,41 +220,32 @@ async def _follow_events(invocation: Invocation, params: EventsParams) -> None:
     async for item in session.stream_updates():
         match item:
             case Connected(hello):
-                _print_connection_event(
-                    invocation,
-                    "connected",
-                    time.time(),
-                    format_message("watch-connected", node=hello.node, cluster=hello.cluster),
-                )
+                text = format_message("watch-connected", node=hello.node, cluster=hello.cluster)
+                _print_connection_event(invocation, "connected", text)
             case Disconnected(code, text, retry_s, _):
                 if previous is None or retry_s is None:
                     await session.close()
                     raise ControlError(code, text)
-                _print_connection_event(
-                    invocation, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry_s:.1f}')}"
-                )
+                retry = format_message("watch-retry", seconds=f"{retry_s:.1f}")
+                _print_connection_event(invocation, "lost", f"{text} {retry}")
             case EventUpdate(event) if event.at >= (params.since or 0.0):
                 # Events that precede the first status are from the backlog, which the server has filtered.
                 if previous is not None and not filter_events([event], previous, params):
                     continue
-                print_json({"event": event}) if invocation.json else print_lines([render.format_event(event)])
-            case StatusUpdate(current, _) if is_filtered:
-                previous = current
+                _print_entry(invocation, {"event": event}, render.format_event(event))
             case StatusUpdate(current, _):
-                changes = diff_statuses(previous, current, by_name=not invocation.json) if previous is not None else ()
-                for kind, name, old, new in changes:
-                    if invocation.json:
-                        print_json({"change": {"at": current.at, "kind": kind, "name": name, "old": old, "new": new}})
-                    else:
-                        text = format_message(
-                            "watch-change",
-                            kind=render.translate_state(kind),
-                            name=name,
-                            old=_format_state(old),
-                            new=_format_state(new),
-                        )
-                        print_lines([f"{format_datetime(current.at)}   {current.node}  {text}"])
+                if previous is not None and not is_filtered:
+                    _print_changes(invocation, previous, current)
                 previous = current
+
+
+def _print_changes(invocation: Invocation, previous: ClusterStatus, current: ClusterStatus) -> None:
+    for kind, name, old, new in diff_statuses(previous, current, by_name=not invocation.json):
+        change = {"at": current.at, "kind": kind, "name": name, "old": old, "new": new}
+        text = format_message(
+            "watch-change", kind=render.translate_state(kind), name=name, old=_format_state(old), new=_format_state(new)
+        )
+        _print_entry(invocation, {"change": change}, f"{format_datetime(current.at)}   {current.node}  {text}")
 
 
 def _format_state(state: str) -> str:
@@ -262,10 +254,17 @@ def _format_state(state: str) -> str:
     return f"{render.translate_state(name)} {nodes}".strip() or "-"
 
 
-def _print_connection_event(invocation: Invocation, kind: str, at: float, text: str) -> None:
-    print_json({kind: {"at": at, "text": text}}) if invocation.json else print_lines(
-        [f"{format_datetime(at)}   {text}"]
-    )
+def _print_connection_event(invocation: Invocation, kind: str, text: str) -> None:
+    at = time.time()
+    _print_entry(invocation, {kind: {"at": at, "text": text}}, f"{format_datetime(at)}   {text}")
+
+
+def _print_entry(invocation: Invocation, value: object, line: str) -> None:
+    """Print `value` with --json, and `line` otherwise."""
+    if invocation.json:
+        print_json(value)
+    else:
+        print_lines([line])
 
 
 def diff_statuses(

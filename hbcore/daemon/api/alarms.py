@@ -92,6 +92,29 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
 
     for peer in state.peers.values():
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
+    _add_cluster_alarms(state, inputs, now_ns, alarm)
+    _add_host_alarms(state, inputs, alarm)
+    _add_fence_device_alarms(state, inputs, alarm)
+    _add_environment_alarms(state, inputs, alarm)
+    _add_ping_alarms(state, now_ns, alarm)
+    for group in state.groups.values():
+        _add_group_alarms(state, group, inputs, now_ns, alarm)
+    for director in inputs.directors.values():
+        if director is not None and not state.is_witness:
+            _add_director_alarms(state.node_name, director, alarm)
+    inputs.alarm_since = {(a.code, a.subject): a.since for a in alarms}
+    return sorted(
+        alarms,
+        key=lambda a: (
+            a.severity != "critical",
+            a.code not in ("alarm-no-heartbeat", "alarm-migration"),  # they explain the others
+            -inputs.alarm_since[a.code, a.subject],
+        ),
+    )
+
+
+def _add_cluster_alarms(state: EngineState, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise the alarms about quorum, membership and the nodes' agreement on the configuration."""
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
         alarm("alarm-no-majority", state.node_name, node=state.node_name, votes=votes, expected=expected)
@@ -102,6 +125,12 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         alarm("alarm-config", others, node=others, differences=_locate_config_mismatch(state))
     for code, node, macs in find_duplicate_names(state, inputs):
         alarm(code, node, node=node, macs=macs)
+    if state.config.majority and len(state.config.nodes) == 2:
+        alarm("alarm-membership-change", state.node_name, nodes=" and ".join(state.config.nodes))
+
+
+def _add_host_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
+    """Raise the alarms about what hbcored itself needs from this host."""
     if state.config.watchdog and not state.pulse.watchdog_usable:
         alarm(
             "alarm-watchdog",
@@ -110,8 +139,6 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
             node=state.node_name,
             error=state.pulse.watchdog_error,
         )
-    if state.config.majority and len(state.config.nodes) == 2:
-        alarm("alarm-membership-change", state.node_name, nodes=" and ".join(state.config.nodes))
     if inputs.disk_error:
         alarm("alarm-disk", state.node_name, node=state.node_name, error=inputs.disk_error)
     elif inputs.is_disk_full:
@@ -128,17 +155,19 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         alarm("alarm-hostname-changed", state.node_name, node=state.node_name, hostname=inputs.new_hostname)
     if inputs.scsi_key_error:
         alarm("alarm-disk-lock", state.node_name, node=state.node_name, error=inputs.scsi_key_error)
+
+
+def _add_fence_device_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
     for device, result in inputs.fence_results.items():
-        if result.error:
-            alarm(
-                "alarm-fence-redundancy"
-                if has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
-                else "alarm-fence-device",
-                f"{device.agent} {device.node}",
-                node=device.node,
-                agent=device.agent,
-                error=result.error,
-            )
+        if not result.error:
+            continue
+        has_fallback = has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
+        code = "alarm-fence-redundancy" if has_fallback else "alarm-fence-device"
+        alarm(code, f"{device.agent} {device.node}", node=device.node, agent=device.agent, error=result.error)
+
+
+def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
+    """Raise the alarms about secrets, shares, interfaces and state files."""
     for name, paths in inputs.differing_secrets.items():
         if paths:
             alarm("alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths))
@@ -155,26 +184,15 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:
         alarm(damaged.code, Path(damaged.path).name, **dict(damaged.args))
+
+
+def _add_ping_alarms(state: EngineState, now_ns: int, alarm: RaiseAlarm) -> None:
     for name in list_ping_targets(state):
         check = state.connectivity[name]
         if check.is_flapping(now_ns):
             alarm("alarm-ping-flapping", name, node=state.node_name, ping_target=name)
         elif not is_ping_up(state, name, now_ns):
             alarm("alarm-ping-unreachable", name, check.last_success_ns, node=state.node_name, ping_target=name)
-    for group in state.groups.values():
-        _add_group_alarms(state, group, inputs, now_ns, alarm)
-    for director in inputs.directors.values():
-        if director is not None and not state.is_witness:
-            _add_director_alarms(state.node_name, director, alarm)
-    inputs.alarm_since = {(a.code, a.subject): a.since for a in alarms}
-    return sorted(
-        alarms,
-        key=lambda a: (
-            a.severity != "critical",
-            a.code not in ("alarm-no-heartbeat", "alarm-migration"),  # they explain the others
-            -inputs.alarm_since[a.code, a.subject],
-        ),
-    )
 
 
 def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
@@ -209,7 +227,8 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
 
 
 def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
-    name, display_name = group.name, group.definition.display_name
+    name = group.name
+    display_name = group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, group=display_name, events=events, node=state.node_name)
     if state.maintenance_of(name) is not None:
@@ -223,54 +242,77 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
             severity: AlarmSeverity = "critical" if group.exclusive else "warning"
             alarm("alarm-duplicate", name, 0, severity, group=display_name, nodes=", ".join(nodes))
         return
-    code = "" if group.is_owner else explain_not_running(state, group, now_ns)
-    # This applies even while a peer runs the group, because this node could not take it over.
-    if f"why-{group.environment.problem}" in ALARMS:
-        code = group.environment.problem
-    if group.lifecycle.failed:
-        code = "start-failed-here"
-    progress = inputs.config.progress
-    if code == Blocker.CONFIG_DIFFERS and progress.current is not None:
-        code = ""
-    if code == Blocker.UNPROBED and progress.excuses(name):
-        code = ""
-    if f"why-{code}" in ALARMS:
-        alarm(f"why-{code}", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
-    for node, report in state.peer_reports(group).items() if state.uses_majority else ():
-        peer = state.peers[node]  # a node that is lost or still joining is reported as such
-        if (
-            report.state is GroupRunState.UNKNOWN
-            and peer.state(now_ns) is PeerState.TWO_WAY
-            and peer.report.mode is not NodeMode.JOINING
-            and not progress.excuses(name)
-        ):
-            alarm("alarm-group-state-unknown", name, group=display_name, node=node)
-            break
-    standbys = [state.peers[node] for node in group.definition.prefer if node in state.peers]
-    all_failed = bool(standbys) and all(refuses_start(peer, group) for peer in standbys)
-    if all_failed and group.lifecycle.run_state is GroupRunState.STARTED:
-        alarm(
-            "alarm-no-failover-target",
-            name,
-            group.lifecycle.since_ns,
-            **build_reason_args(state, group, inputs, now_ns),
-        )
-    elif all_failed and not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
-        alarm(
-            "why-start-failed-peer", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns)
-        )
-    if group.phase is GroupPhase.STOPPING and any(entry.stop_failures for entry in group.lifecycle.resources):
-        alarm("why-stop-fails", name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
-    if group.phase is GroupPhase.BLOCKED:
-        is_served = group.lifecycle.is_precautionary_stop and state.running_node(name, now_ns)
-        severity = "warning" if is_served else "critical"
-        alarm("group-blocked", name, group.lifecycle.since_ns, severity, group=display_name, node=state.node_name)
+    _add_blocker_alarm(state, group, inputs, now_ns, alarm)
+    _add_unknown_state_alarm(state, group, inputs, now_ns, alarm)
+    _add_failure_alarms(state, group, inputs, now_ns, alarm)
     _add_resource_alarms(state, group, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm("alarm-carrier", name, group.carrier_lost_ns, group=display_name, node=state.node_name, device=devices)
     _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns:
         alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")
+    _add_placement_alarms(state, group, now_ns, alarm)
+
+
+def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise an alarm for what keeps the group from starting on this node, unless that is part of a change."""
+    if group.lifecycle.failed:
+        code = "start-failed-here"
+    elif f"why-{group.environment.problem}" in ALARMS:  # even while a peer runs it: this node could not take it over
+        code = group.environment.problem
+    elif group.is_owner:
+        return
+    else:
+        code = explain_not_running(state, group, now_ns)
+    progress = inputs.config.progress
+    if code == Blocker.CONFIG_DIFFERS and progress.current is not None:
+        return
+    if code == Blocker.UNPROBED and progress.excuses(group.name):
+        return
+    if f"why-{code}" in ALARMS:
+        alarm(f"why-{code}", group.name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
+
+
+def _add_unknown_state_alarm(
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
+) -> None:
+    """Raise an alarm if a peer does not know the group's state. One that is lost or joining is reported as such."""
+    if not state.uses_majority or inputs.config.progress.excuses(group.name):
+        return
+    for node, report in state.peer_reports(group).items():
+        peer = state.peers[node]
+        is_member = peer.state(now_ns) is PeerState.TWO_WAY and peer.report.mode is not NodeMode.JOINING
+        if is_member and report.state is GroupRunState.UNKNOWN:
+            alarm("alarm-group-state-unknown", group.name, group=group.definition.display_name, node=node)
+            return
+
+
+def _add_failure_alarms(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise the alarms for failed starts on all peers, and for a failed stop on this node."""
+    lifecycle = group.lifecycle
+
+    def explain(code: str) -> None:
+        alarm(code, group.name, lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
+
+    standbys = [state.peers[node] for node in group.definition.prefer if node in state.peers]
+    if standbys and all(refuses_start(peer, group) for peer in standbys):
+        if lifecycle.run_state is GroupRunState.STARTED:
+            explain("alarm-no-failover-target")
+        elif not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
+            explain("why-start-failed-peer")
+    if group.phase is GroupPhase.STOPPING and any(entry.stop_failures for entry in lifecycle.resources):
+        explain("why-stop-fails")
+    if group.phase is GroupPhase.BLOCKED:
+        is_served = lifecycle.is_precautionary_stop and state.running_node(group.name, now_ns)
+        severity: AlarmSeverity = "warning" if is_served else "critical"
+        args = {"group": group.definition.display_name, "node": state.node_name}
+        alarm("group-blocked", group.name, lifecycle.since_ns, severity, **args)
+
+
+def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise the alarms for a group or address that is in two places, and for nodes that the group avoids."""
+    name = group.name
+    display_name = group.definition.display_name
     if group.ownership.contested:
         alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:

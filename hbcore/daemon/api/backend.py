@@ -361,7 +361,7 @@ class DaemonBackend:
         try:
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
-            raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
+            raise ControlError.from_message(self._describe_refusal(refusal.code, refusal.message_args)) from None
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -454,15 +454,19 @@ class DaemonBackend:
             effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
         )
 
+    def _describe_refusal(self, code: str, engine_args: tuple[tuple[str, str], ...]) -> Message:
+        args = name_groups(code, engine_args, self._engine.state.config.display_names)
+        if "reason" in args:
+            peer = args.get("other", args.get("node", ""))
+            why_args = self._message_args(dict(engine_args).get("group", ""), peer) | args | {"node": peer}
+            args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
+        return make_message(code, **args)
+
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
-            args = name_groups(plan.refused, plan.refused_args, names)
-            if "reason" in args:
-                peer = args.get("other", args.get("node", ""))
-                why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
-                args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
-            return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+            refusal = self._describe_refusal(plan.refused, plan.refused_args)
+            return replace(self._make_empty_plan(action), refusal=refusal)
         changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
         return replace(
             self._make_empty_plan(action, level=plan.level),

@@ -194,7 +194,9 @@ def _get_node_state(state: EngineState, name: str, contact: PeerState) -> NodeSt
     mode = state.peers[name].report.mode if name in state.peers else state.mode()
     if contact in (PeerState.LOST, PeerState.LEFT):
         return "offline"
-    if contact is PeerState.NEVER_SEEN or mode in (NodeMode.JOINING, NodeMode.REFUSED):
+    if contact is PeerState.NEVER_SEEN:
+        return "unknown"
+    if mode in (NodeMode.JOINING, NodeMode.REFUSED):
         return "joining"
     if mode is NodeMode.UNMANAGED:
         return "unclean"

@@ -76,7 +76,7 @@ class Fencer:
         self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds
-        self._devices_changed = asyncio.Event()
+        self._check_due = asyncio.Event()
 
     def set_devices(self, devices: tuple[FenceDevice, ...]) -> None:
         """Replace the devices. Unchanged ones keep their results, and new ones are checked at once.
@@ -85,9 +85,14 @@ class Fencer:
         one: it may have been removed because it controls the wrong machine. It still powers that machine on again.
         """
         if set(devices) - self.results.keys():
-            self._devices_changed.set()
+            self._check_due.set()
         self.results = {device: self.results.get(device, FenceResult()) for device in devices}
         self._off_failed.intersection_update(devices)
+
+    def recheck_failed_devices(self) -> None:
+        """Check the devices at once if any is failing, because the fault may just have been repaired."""
+        if any(result.error for result in self.results.values()):
+            self._check_due.set()
 
     def _record(self, device: FenceDevice, error: str) -> None:
         if device in self.results:
@@ -115,7 +120,7 @@ class Fencer:
         """Check all devices periodically, so that a broken one is noticed before it is needed."""
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while True:
-            self._devices_changed.clear()
+            self._check_due.clear()
             for device in list(self.results):
                 code, output = await run_fence_agent(device, "monitor")
                 if not code and device in self._off_failed:  # `monitor` does not check the node's port
@@ -126,7 +131,7 @@ class Fencer:
             is_failing = any(result.error for result in self.results.values())
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(RECHECK_INTERVAL_S if is_failing else CHECK_INTERVAL_S):
-                    await self._devices_changed.wait()
+                    await self._check_due.wait()
 
     async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
         """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.

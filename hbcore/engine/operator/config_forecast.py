@@ -10,7 +10,7 @@ checks to pass.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -22,7 +22,7 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import clearance, reconfiguration
+from hbcore.engine.policy import clearance, eligibility, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
@@ -34,7 +34,7 @@ from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 from hbcore.model.undo import StateChange
 
 # See `forecast_change`.
-REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start", "undo-changed")
+REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start", "undo-changed", "cannot-move")
 
 
 class ProposedGroups(Struct, frozen=True):
@@ -61,12 +61,13 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
 
     Raises:
         CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
-            Or it is an undo, and what it restores has changed since.
+            Or it is an undo, and what it restores has changed since, or a group cannot return to its node.
     """
     planner.require_unchanged(state, proposed.restore, now_ns)
     if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
         raise CommandRefusedError("group-in-maintenance", group=name)
     future = _assume_loaded(state, proposed, now_ns)
+    _require_return_nodes(state, future, proposed.restore, now_ns)
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     before = place_groups(state, now_ns)
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
@@ -86,6 +87,19 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             steps.append(PlanStep("move", name, source, target, code=code))
         steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
     return steps
+
+
+def _require_return_nodes(state: EngineState, future: EngineState, restore: Sequence[StateChange], now_ns: int) -> None:
+    """Refuse an undo that would send a group back to a node that is down or in standby, before it is committed."""
+    for change in undo.list_returns(restore):
+        node = change.before.value
+        if change.subject not in state.groups or change.subject not in future.groups:
+            continue
+        if node not in future.groups[change.subject].definition.prefer:
+            continue
+        blocker = eligibility.find_blocker(future, node, future.groups[change.subject], now_ns)
+        if blocker and (node in state.absent_nodes(now_ns) or state.is_standby(node)):
+            raise CommandRefusedError("cannot-move", group=change.subject, node=node, reason=blocker)
 
 
 def _forecast_start(group: Group, target: str) -> PlanStep:

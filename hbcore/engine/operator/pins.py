@@ -87,8 +87,10 @@ def inherit_progress(overrides: OverrideSet, group: str, old_name: str, *, now_s
         return
     if moved is None or not moved.value:
         overrides.put(MOVED_OVERRIDE, group, "", now_s=now_s, by=by)
-    else:
-        _put_moved(overrides, group, moved.by, 0 if is_move_pending(overrides, old_name) else pin.version, moved, now_s)
+        return
+    # The temporary pin of an undo is not inherited, so neither is its move.
+    is_pending = is_move_pending(overrides, old_name) and not is_returning(overrides, old_name)
+    _put_moved(overrides, group, moved.by, 0 if is_pending else pin.version, moved, now_s)
 
 
 def _put_moved(overrides: OverrideSet, group: str, node: str, version: int, source: Override, now_s: int) -> None:

@@ -452,6 +452,11 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
     return CommandPlan(command, tuple(steps), forecast.warnings)
 
 
+def _require_two_way_contact(state: EngineState, node: str, now_ns: int) -> None:
+    if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
+        raise CommandRefusedError("no-two-way-heartbeat", node=node)
+
+
 def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan putting a node in standby.
 
@@ -480,8 +485,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         steps = _build_requested_moves(state, command, destinations, now_ns)
         _require_moves(state, steps, node)
     expected = tuple((step.subject, step.to) for step in steps)
-    if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
-        raise CommandRefusedError("no-two-way-heartbeat", node=node)
+    _require_two_way_contact(state, node, now_ns)
     if not all_groups and not groups_to_move:
         raise CommandRefusedError("nothing-to-move", node=node, scope=command.scope)
     if not all_groups:
@@ -1139,7 +1143,9 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
     overrides = []
     progress_differs = len({pins.is_move_pending(state.overrides, name) for name in (command.group, command.other)}) > 1
     for kind in ("run", "pin"):
-        inherited = state.overrides.get(kind, command.other) if command.other else None
+        inherited = state.overrides.get(kind, command.other)
+        if kind == "pin":
+            inherited = pins.get_lasting_pin(state.overrides, command.other)
         value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
         if value != state.overrides.value(kind, command.group) or (kind == "pin" and progress_differs):
             overrides.append((kind, command.group, value, expires_s))
@@ -1324,6 +1330,7 @@ def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> lis
         others = [other for other in state.config.resource_nodes if other != node]
         if all(map(future.is_standby, others)):
             raise CommandRefusedError("other-standby", node=node, other=", ".join(others))
+        _require_two_way_contact(state, node, now_ns)
         returning = {change.subject for change in plan.returns}
         remaining = [
             group

@@ -24,6 +24,7 @@ _UNIT_US = {"us": 1, "ms": 10**3, "": 10**6, "s": 10**6, "m": 60 * 10**6, "h": 3
 # As in crm_time_parse_duration(), there are no fractions. "M" means months before the "T", and minutes ("m") after it.
 _ISO_INTERVAL = re.compile(r"P(?:[0-9]{1,10}[YMWDHS])*(?:T(?:[0-9]{1,10}[YMWDHS])*)?")
 _ISO_UNIT_S = {"S": 1, "m": 60, "H": 3600, "D": 86400, "W": 7 * 86400, "M": 30 * 86400, "Y": 365 * 86400}
+_MISREAD_INTERVALS = ("P1D", "P1Y")  # Pacemaker 2.1.5 reads these as zero, and does not run the monitor
 _OVERRIDE_SCORE = "1000"  # of a set that must take precedence over shared ones, which normally have no score
 
 
@@ -130,6 +131,7 @@ def list_monitors(operations: Iterable[Element], role: str) -> list[Element]:
         return roles.parse_role(op.get("role")) == role if op.get("role") else role != roles.PROMOTED
 
     intervals = {op: parse_interval_ms(op.get("interval", "")) for op in _iter_monitors(operations)}
+    intervals = {op: interval for op, interval in intervals.items() if op.get("interval") not in _MISREAD_INTERVALS}
     counts = Counter(intervals.values())
     return [op for op, interval in intervals.items() if interval and counts[interval] == 1 and applies(op)]
 

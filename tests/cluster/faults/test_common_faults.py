@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from pathlib import Path
 
@@ -77,4 +78,6 @@ def test_fault_is_one_incident_with_the_downtime_that_a_client_saw(name: str, tm
             assert net_outage_ms(c, c.report(injected_at)["page"]) <= 1000 * TOLERANCE_S
 
         (reported,) = json.loads(c.hbctl(fault.observers[0], "health", "--json").out)["incidents"]
-        assert reported["key"] == incident.key
+        assert (reported["key"], reported["state"]) == (incident.key, incident.state)
+        metrics = c.hbctl(fault.observers[0], "monitor", "metrics").out
+        assert re.search(rf'^hbcore_health{{.*state="{incident.state}"}} 1', metrics, re.MULTILINE)

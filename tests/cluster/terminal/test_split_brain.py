@@ -71,7 +71,8 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         assert c.hbctl("node1", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
-        assert once.code == 2 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
+        assert once.code == 1 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
+        assert "DEGRADED" in once.out and "DEGRADED" in c.hbctl("node1", "status").out
         assert alarms(c, "node1"), "an acknowledged alarm must remain active"
         c.heal()
         tmux.hides("██")

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from hbcore.admin import dispatch, fence_metadata
+from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient, ListAlertRecipients, RemoveAlertRecipient, SendTestAlert
@@ -85,6 +86,14 @@ def test_devices_are_added_one_node_at_a_time(place: Path) -> None:
     assert {"fence-protection-lost", "fence-method-timeout"} <= change(place, "fence remove node1")
     change(place, "fence remove node2 fence_pdu")
     assert (place / "hbcore.yaml").read_text() == YAML
+
+
+def test_any_change_that_removes_fencing_warns_of_it(place: Path) -> None:
+    change(place, "fence add node1 fence_pdu ip=a")
+    context = AdminContext(config_dir=place)
+    before = context.read_files()
+    findings = plan_file_change(context, before, {**before, "hbcore.yaml": None}).preview.findings[""]
+    assert [finding.code for finding in findings].count("fence-protection-lost") == 1
 
 
 def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: Path) -> None:

@@ -26,7 +26,7 @@ PERFDATA = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
 def test_health_reflects_nodes_ping_nodes_and_quorum() -> None:
     assert evaluate_health(healthy_status()).state == "ok" and evaluate_health(degraded_status()).state == "critical"
     status = healthy_status()
-    for node_state in ("standby", "offline", "unclean", "joining", "maintenance"):
+    for node_state in ("standby", "offline", "unclean", "joining", "maintenance", "unknown"):
         node = replace(status.nodes[1], state=node_state)
         assert evaluate_health(replace(status, nodes=[status.nodes[0], node])).state == "warning"
     down = replace(status.pings[0], state="down")

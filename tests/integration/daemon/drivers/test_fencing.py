@@ -144,3 +144,17 @@ async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
     assert (results == [FenceFinished("node1", 7)]) is succeeds
     assert (bin / "fence_a.log").read_text().split()[-1] == "action=on"
     assert len(fencer.results) == 1
+
+
+async def test_failed_device_is_checked_again_on_request(bin: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
+    device = FenceDevice("node1", "fence_a")
+    fencer = fencing.Fencer((device,), lambda *events: None, lambda job: None)
+
+    async with asyncio.TaskGroup() as tasks:
+        watcher = tasks.create_task(fencer.watch())
+        await async_until(lambda: fencer.results[device].error)
+        write_agent(bin)
+        fencer.recheck_failed_devices()
+        await async_until(lambda: not fencer.results[device].error, fencing.RECHECK_INTERVAL_S / 2)
+        watcher.cancel()

@@ -22,7 +22,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
-from hbcore.messages.coded_text import coded
+from hbcore.messages.coded_text import coded, get_argument
 from hbcore.messages.text_width import display_width
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
@@ -33,7 +33,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
-from tests.support.daemon.incidents import check_incidents
+from tests.support.daemon.incidents import IncidentCollector, check_incidents
 from tests.support.sim.health_observer import status_of
 from tests.support.tui.memory_cluster import healthy_status
 
@@ -176,6 +176,8 @@ def test_node_without_quorum_does_not_say_that_the_other_sides_group_is_down() -
     (incident,) = check_incidents(status)
     assert format_message("effect-unknown", group=GROUP) in incident.impact.text
     assert format_message("health-group-not-here", group=GROUP) in [detail.text for detail in incident.details]
+    assert [node.state for node in status.nodes[:2]] == ["unknown", "unknown"]
+    assert (incident.kind, incident.action.action) == ("no-quorum", None)
 
 
 def test_group_in_maintenance_on_a_lost_node_is_the_effect() -> None:
@@ -257,6 +259,20 @@ def test_unseen_node_that_may_be_on_is_fenced_instead_of_confirmed() -> None:
     status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
     (incident,) = list_incidents(replace(status, alarms=[raised("alarm-not-confirmed-off", "b", "a", error="on")]))
     assert incident.action.action == Action(verb="fence", node="b")
+
+
+def test_comparing_the_sides_of_a_partition_does_not_change_the_verdict() -> None:
+    status = status_with_lost_nodes(list("abc"), {"c": 1000.0})
+    compared = replace(status, alarms=[raised("split-partition", "a | c", "a", sides="a, b | c"), *status.alarms])
+    assert [incident.state for view in (status, compared) for incident in check_incidents(view)] == ["warning"] * 2
+
+
+def test_resolution_names_only_the_node_that_has_returned() -> None:
+    collector = IncidentCollector()
+    assert len(collector.observe(status_with_lost_nodes(list("abcde"), {"d": 1000.0, "e": 1000.0}), 10)) == 1
+    sent = collector.observe(status_with_lost_nodes(list("abcde"), {"e": 1000.0}), 100)
+    named = [(get_argument(entry.cause.coded, "node"), entry.resolved) for _, entry in sent]
+    assert named == [("e", False), ("d", True)]
 
 
 def test_other_survivors_without_quorum_are_not_lost() -> None:

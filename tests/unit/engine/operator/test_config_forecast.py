@@ -8,8 +8,10 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine import checkpoint
-from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups, forecast_change
+from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.model.config import MS, AllFail, CheckDef, CheckKind, ConfigVersion, GroupDef, Resource
+from hbcore.model.undo import Setting, SettingKind, StateChange
 from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.replicated import replicated_config
@@ -128,3 +130,21 @@ def test_forecast_names_no_node_for_a_new_group_that_follows_a_leader() -> None:
     check = CheckDef("leader", CheckKind.TCP, "127.0.0.1:80", leader=True)
     group = replace(make_group("a", config.resource_nodes), checks=(check,), all_fail=AllFail.STOP)
     assert forecast(MajoritySim(config), ProposedGroups((*config.groups, group), True)) == [("start", "a", "", "")]
+
+
+@pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1)])
+def test_undo_is_refused_while_the_earlier_node_is_down(nodes: int, witnesses: int) -> None:
+    sim = start_cluster(nodes, witnesses)
+    machine = sim.world.machines[0]
+    assert machine.engine is not None
+    state = machine.engine.state
+    moved = StateChange(SettingKind.LOCATION, "a", Setting("node2"), Setting("node1"))
+    proposed = ProposedGroups(state.config.groups, False, restore=(moved,))
+    state.extend_steady_state(machine.now)
+    assert [step.to for step in forecast_change(state, proposed, machine.now)] == ["node2"]
+    sim.world.machines[1].power_off()
+    sim.world.run(3)
+    state.extend_steady_state(machine.now)
+    with pytest.raises(CommandRefusedError) as refusal:
+        forecast_change(state, proposed, machine.now)
+    assert refusal.value.code == "cannot-move" and refusal.value.code in REFUSAL_CODES
