@@ -74,9 +74,16 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         assert once.code == 1 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
         assert "DEGRADED" in once.out and "DEGRADED" in c.hbctl("node1", "status").out
         assert alarms(c, "node1"), "an acknowledged alarm must remain active"
-        partition(c, "ether type arp")  # node2 no longer finds the address in use, and the tunnel stays up
-        until(lambda: "CRITICAL" in c.hbctl("node1", "status").out)
-        assert 'state="critical"} 1' in c.hbctl("node1", "monitor", "metrics").out
-        heal_partition(c)
         c.heal()
         tmux.hides("██")
+
+
+@pytest.mark.slow
+def test_status_and_metrics_are_critical_once_both_sides_run_the_group() -> None:
+    with Cluster() as c:
+        c.start()
+        reset_cluster(c)
+        c.cut_heartbeats()
+        partition(c, "ether type arp")  # node2 finds the address unused, and the tunnel stays up
+        until(lambda: "CRITICAL" in c.hbctl("node1", "status").out)
+        assert 'state="critical"} 1' in c.hbctl("node1", "monitor", "metrics").out
