@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.api.sshd import SKIP_BASHRC
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.membership import AUTHKEYS, NODES, wait_members, write_config
 from tests.support.cluster.queries import until, write_file
@@ -24,7 +25,7 @@ printf '#!/bin/sh\\nPYTHONPATH={ROOT} exec {sys.executable} -m hbcore.cli.hbctl 
 chmod +x bin/hbctl
 cat >authorized_keys
 /usr/sbin/sshd -f /dev/null -h {DIR}/host -o AuthorizedKeysFile={DIR}/authorized_keys -o StrictModes=no \\
-    -o PidFile=none -o SetEnv=PATH={DIR}/bin:/usr/sbin:/usr/bin -o 'Subsystem sftp internal-sftp'
+    -o PidFile=none -o 'SetEnv PATH={DIR}/bin:/usr/sbin:/usr/bin {SKIP_BASHRC}' -o 'Subsystem sftp internal-sftp'
 """
 INVENTORY = f"""
 [cluster]
@@ -50,7 +51,7 @@ def prepare_control_node(c: Cluster) -> Path:
     assert c.run("node2", "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{DIR}/id").code == 0
     result = c.run("node1", "sh", "-ec", START_SSHD, stdin=(directory / "id.pub").read_text())
     assert result.code == 0, result
-    assert c.hbctl("node2", "config", "export", f"{DIR}/ha.d").code == 0
+    assert c.hbctl("node2", "config", "save", f"{DIR}/ha.d").code == 0
     return directory
 
 

@@ -143,7 +143,7 @@ def test_group_that_failed_to_start_can_be_deleted(c: Cluster) -> None:
 def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> None:
     c.power_off("node2")
     until(lambda: c.status("node1")["nodes"][1]["state"] == "offline")
-    assert c.hbctl("node1", "fence", HOST["node2"], "--confirm-off").code == 0
+    assert c.hbctl("node1", "fence", "confirm", HOST["node2"]).code == 0
     result = c.hbctl("node1", "group", "add", SECOND)
     assert result.code == 0 and f"{HOST['node2']} is down" in result.out, result
     until(lambda: _owner(c, "node1", SECOND) == HOST["node1"])
@@ -188,7 +188,10 @@ def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) ->
     assert applied["refusal"] is None and applied["version"] > 1
     until(lambda: {n["config_digest"] for n in c.status("node1")["nodes"]} == {applied["config_digest"]}, 20)
     until(lambda: _owner(c, "node1", SECOND) == HOST["node2"])
-    assert c.call_api("node2", "group-config", 20, group=SECOND)["resources"] == [SECOND]
+    described = c.call_api("node2", "query", 20, request={"type": "describe-group", "group": SECOND})
+    assert described["resources"] == [SECOND]
+    inventories: Any = c.call_api("node2", "query", 60, request={"type": "list-inventory"})
+    assert [inventory["node"] for inventory in inventories] == [HOST["node2"], HOST["node1"]]
     versions: Any = c.call_api("node2", "versions", 20)
     assert versions[0]["reason"] == "ticket 7"
     stale = c.apply_request("node1", {"type": "delete-group", "group": SECOND}, drafted["base"])

@@ -13,8 +13,8 @@ from hbcore.api.client import peer_sessions
 from hbcore.api.client.connection import connect
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient
-from hbtui.app import HbApp
 from hbtui.data.store import StatusSource
+from screens.app import HbApp
 from screens.dialogs.host_key import HostKeyDialog
 from tests.support.api.sshd import HBCTL, SshNode, place
 from tests.support.tui.memory_cluster import NODE2, FakeCluster, healthy_status, serving
