@@ -103,7 +103,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
 
 @pytest.mark.system
 def test_slow_start_and_planned_move_send_no_alert() -> None:
-    world = boot_cluster(with_constraint(build_cluster(3, groups=2, exclusive_groups=2), "after"))
+    world = boot_cluster(with_constraint(build_cluster(3, groups=2, exclusive_groups=2), "starts_after"))
     for machine in world.machines:
         machine.agents["mysqld0", "mysqld"] = AgentBehavior(start_ns=25 * SECOND)
     assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld1")

@@ -79,5 +79,5 @@ def test_fault_is_one_incident_with_the_downtime_that_a_client_saw(name: str, tm
 
         (reported,) = json.loads(c.hbctl(fault.observers[0], "health", "--json").out)["incidents"]
         assert (reported["key"], reported["state"]) == (incident.key, incident.state)
-        metrics = c.hbctl(fault.observers[0], "monitor", "metrics").out
+        metrics = c.hbctl(fault.observers[0], "metrics").out
         assert re.search(rf'^hbcore_health{{.*state="{incident.state}"}} 1', metrics, re.MULTILINE)

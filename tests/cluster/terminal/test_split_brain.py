@@ -86,4 +86,4 @@ def test_status_and_metrics_are_critical_once_both_sides_run_the_group() -> None
         c.cut_heartbeats()
         partition(c, "ether type arp")  # node2 finds the address unused, and the tunnel stays up
         until(lambda: "CRITICAL" in c.hbctl("node1", "status").out)
-        assert 'state="critical"} 1' in c.hbctl("node1", "monitor", "metrics").out
+        assert 'state="critical"} 1' in c.hbctl("node1", "metrics").out

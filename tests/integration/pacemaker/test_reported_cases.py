@@ -91,7 +91,7 @@ def test_shared_and_inherited_monitors_are_checked(c: SteppedCluster, shared: st
         ('"10s"', '"2 Minutes"', set()),
         ('"10s"', '"PT10S"', set()),
         ('"10s"', '"P1DT1M"', set()),
-        ('"10s"', '"P1D"', {"dbs"}),
+        ('"10s"', '"P1D"', {"app", "dbs"}),
         ('"11s"', '"PT10S"', {"dbs"}),
         ('"10s"', '"+5"', {"app", "dbs"}),
         ('"10s"', '"10\u017f"', {"app", "dbs"}),  # a letter that matches "s" if case is ignored
