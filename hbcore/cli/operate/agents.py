@@ -70,7 +70,7 @@ def logs(
     """Print the stored output of a resource's operations or of hooks, and a unit's journal. Fail if there is none."""
 
     async def fetch_logs(client: ApiClient) -> _Logs:
-        status = await client.get_status()
+        status = await client.get_full_status()
         groups, name = _resolve_log_source(resource, group, status)
         outputs = [output for parent in groups for output in await client.get_output(parent, name, operation)]
         outputs = [output for output in outputs if event in (None, output.event)]
@@ -131,7 +131,7 @@ def _follow_journals(invocation: Invocation, found: _Logs) -> None:
     async def poll(client: ApiClient) -> None:
         nonlocal reported
         while True:
-            excerpts = await found.follower.fetch(client, await client.get_status())
+            excerpts = await found.follower.fetch(client, await client.get_full_status())
             news = [item for item in excerpts if item.entries or (item.error and item.error.text not in reported)]
             reported = {excerpt.error.text for excerpt in excerpts if excerpt.error is not None}
             if invocation.json and news:

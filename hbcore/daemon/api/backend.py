@@ -11,7 +11,7 @@ import asyncio
 import dataclasses
 import time
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ from hbcore.api.schema.agents import (
     OperationOutput,
     OutputParams,
 )
-from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message
+from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message, Operation
 from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
@@ -142,23 +142,22 @@ class DaemonBackend:
 
     def _get_local_output(self, params: OutputParams) -> list[OperationOutput]:
         outputs = self._outputs.find(params.group, params.resource, params.operation or "")
-        fields = [
-            {
-                "group": output.group,
-                "resource": output.resource,
-                "operation": output.operation,
-                "event": output.event,
-                "outcome": output.outcome.value,
-                "exit_code": output.exit_code,
-                "detail": output.detail,
-                "at": output.finished_s,
-                "duration_ms": output.duration_ns / 1e6,
-                "lines": list(_split_lines(output.text)),
-                "node": self._engine.state.node_name,
-            }
+        return [
+            OperationOutput(
+                group=output.group,
+                resource=output.resource,
+                operation=cast(Operation, output.operation),
+                event=output.event,
+                outcome=output.outcome.value,
+                exit_code=output.exit_code,
+                detail=output.detail,
+                at=output.finished_s,
+                duration_ms=output.duration_ns / 1e6,
+                lines=list(_split_lines(output.text)),
+                node=self._engine.state.node_name,
+            )
             for output in outputs
         ]
-        return msgspec.convert(fields, list[OperationOutput])
 
     async def get_journal(self, params: JournalParams) -> JournalExcerpt:
         state = self._engine.state
@@ -361,7 +360,7 @@ class DaemonBackend:
         try:
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
-            raise ControlError(refusal.code, **name_groups(refusal.code, refusal.message_args, names)) from None
+            raise ControlError.from_message(self._describe_refusal(refusal.code, refusal.message_args)) from None
 
     # -- Conversion between API and engine types -----------------------------------------------------------------------
 
@@ -438,31 +437,36 @@ class DaemonBackend:
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
                 message = make_message(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
-            fields = {
-                "kind": step.kind,
-                "subject": step.subject,
-                "group": step.group,
-                "node": step.node or None,
-                "to": step.to or None,
-                "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
-                "message": message,
-            }
-            effects.append(msgspec.convert(fields, PlannedEffect))
+            effects.append(
+                PlannedEffect(
+                    kind=step.kind,
+                    subject=step.subject,
+                    group=step.group,
+                    node=step.node or None,
+                    to=step.to or None,
+                    outage_ms=step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
+                    message=message,
+                )
+            )
         if all(effect.kind != "move" for effect in effects):
             return effects
         return add_measured_downtime(
             effects, self._event_log.list_all(), self._build_status(), is_node_loss=is_node_loss
         )
 
+    def _describe_refusal(self, code: str, engine_args: tuple[tuple[str, str], ...]) -> Message:
+        args = name_groups(code, engine_args, self._engine.state.config.display_names)
+        if "reason" in args:
+            peer = args.get("other", args.get("node", ""))
+            why_args = self._message_args(dict(engine_args).get("group", ""), peer) | args | {"node": peer}
+            args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
+        return make_message(code, **args)
+
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names
         if plan.refused:
-            args = name_groups(plan.refused, plan.refused_args, names)
-            if "reason" in args:
-                peer = args.get("other", args.get("node", ""))
-                why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
-                args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
-            return replace(self._make_empty_plan(action), refusal=make_message(plan.refused, **args))
+            refusal = self._describe_refusal(plan.refused, plan.refused_args)
+            return replace(self._make_empty_plan(action), refusal=refusal)
         changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
         return replace(
             self._make_empty_plan(action, level=plan.level),
