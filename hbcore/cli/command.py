@@ -24,7 +24,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from hbcore.duration import parse_duration_ns
 from hbcore.messages import CATALOG, format_message
+from hbcore.messages.time_format import format_duration_option
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -38,6 +40,22 @@ T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 MAX_TIMEOUT_S = 3600
 _NEW_NAME_HELP = ("help-group-resource", "help-group-add-resource")  # of parameters that name nothing existing
+
+
+class DurationType(click.ParamType[float]):
+    """A duration above zero and up to `limit_s`, which is converted to seconds."""
+
+    name = "duration"
+
+    def __init__(self, limit_s: int) -> None:
+        self.limit_s = limit_s
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        seconds = (parse_duration_ns(str(value)) or 0) / 1e9
+        if not 0 < seconds <= self.limit_s:
+            limit = format_duration_option(self.limit_s)
+            self.fail(format_message("usage-duration", value=value, limit=limit), param, ctx)
+        return seconds
 
 
 @dataclasses.dataclass
@@ -287,8 +305,8 @@ _WAIT = _build_shared_option("--wait/--no-wait", default=True, help="help-wait")
 _TIMEOUT = _build_shared_option(
     "--timeout",
     "timeout_s",
-    metavar="SECONDS",
-    type=click.FloatRange(0, MAX_TIMEOUT_S, min_open=True),
+    metavar="DURATION",
+    type=DurationType(MAX_TIMEOUT_S),
     help="help-timeout",
 )
 _CONFIG = _build_shared_option("--config", metavar="DIR", help="help-drill-config")

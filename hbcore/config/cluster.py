@@ -30,6 +30,7 @@ from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
 from hbcore.model.config import (
+    MANUAL_TAKEOVER,
     AllFail,
     AppliedDefault,
     ClusterConfig,
@@ -212,13 +213,18 @@ def _build_group(
     file_names: tuple[str, str, str],
     report: ProblemReport,
 ) -> GroupDef:
+    options = options or GroupOptions(group.name)
     exclusive, reason, source = exclusivity.classify_group(group.resources)
-    if options is not None and options.exclusive is not None:
-        if not options.exclusive:
+    if declared := options.values.get("exclusive"):
+        exclusive = declared.word == "true"
+        reason = "weight-tagged"
+        source = f"{file_names[2]}:{declared.line}"
+        if not exclusive:
             _check_non_exclusive(group, options, report)
-        exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
-    resources = group.resources if options is None else _apply_policies(group, options, report)
-    enabled_count = len(resources) if options is None else _count_enabled(resources, options, report)
+    resources = _apply_policies(group, options, report)
+    enabled_count = _count_enabled(resources, options, report)
+    failover = options.get_value("failover")
+    failback = options.get_value("failback")
     return GroupDef(
         group.name,
         prefer,
@@ -227,37 +233,39 @@ def _build_group(
         reason,
         source,
         SourceLocation(file_names[1], group.line),
-        title=options.title if options else "",
-        hooks=options.hooks if options else (),
-        takeover_delay_ns=options.takeover_delay_ns if options else 0,
-        failback=options.failback if options else None,
-        failback_delay_ns=options.failback_delay_ns if options else 0,
-        checks=options.checks if options else (),
-        all_fail=options.all_fail if options else AllFail.KEEP,
+        title=options.title,
+        hooks=options.hooks,
+        takeover_delay_ns=MANUAL_TAKEOVER if failover.word == "manual" else failover.delay_ns,
+        failback=failback.word != "manual" if failback.word else None,
+        failback_delay_ns=failback.delay_ns,
+        checks=options.checks,
+        all_fail=AllFail(options.get_value("all_fail").word),
         disabled=resources[enabled_count:],
-        stale_data=options.stale_data if options else StaleData.CONFIRM,
+        stale_data=StaleData(options.get_value("stale_data").word),
     )
 
 
 def _check_non_exclusive(group: GroupLine, options: GroupOptions, report: ProblemReport) -> None:
     """Reject `exclusive: false` for a writable local file system, and warn about storage that may contain one."""
     name = options.title or group.name
+    line = options.values["exclusive"].line
     if any(resource.drbd_resource for resource in group.resources):  # `_apply_drbd_rules` rejects it
         return
     if mount := next(filter(is_writable_local_mount, group.resources), None):
-        report.error(options.exclusive_line, "filesystem-not-exclusive", group=name, resource=mount.name)
+        report.error(line, "filesystem-not-exclusive", group=name, resource=mount.name)
     elif storage := next(filter(is_opaque_storage, group.resources), None):
-        report.warning(options.exclusive_line, "storage-unprotected", resource=storage.name, setting="exclusive: false")
+        report.warning(line, "storage-unprotected", resource=storage.name, setting="exclusive: false")
 
 
 def _apply_drbd_rules(group: GroupDef, options: GroupOptions | None, ha_cf: HaCf, report: ProblemReport) -> GroupDef:
     """Check the settings that depend on whether a group has DRBD, and give a DRBD group manual failback by default."""
+    values = options.values if options else {}
     if not any(resource.drbd_resource for resource in (*group.resources, *group.disabled)):
-        if options is not None and options.stale_data_line:
-            report.error(options.stale_data_line, "stale-data-no-drbd", group=group.display_name)
+        if "stale_data" in values:
+            report.error(values["stale_data"].line, "stale-data-no-drbd", group=group.display_name)
         return group
-    if options is not None and options.exclusive is False:
-        report.error(options.exclusive_line, "drbddisk-not-exclusive", group=group.display_name)
+    if "exclusive" in values and not group.exclusive:
+        report.error(values["exclusive"].line, "drbddisk-not-exclusive", group=group.display_name)
     return replace(group, failback=False) if group.failback is None and ha_cf.auto_failback is None else group
 
 
@@ -516,12 +524,12 @@ def _apply_guard_modes(
         report.error(parsed.yaml.guard_line, "guard-no-vips")
     result = []
     for group in groups:
-        options = options_by_group.get(group.name)
-        mode = options.guard if options is not None and options.guard is not None else default_mode
+        own = options_by_group.get(group.name, GroupOptions(group.name)).get_value("guard")
+        mode = GuardMode(own.word or default_mode)
         if mode is GuardMode.REQUIRED and not group.can_be_gated:
-            if options is not None and options.guard is mode:
+            if own.line:
                 report.error(
-                    options.guard_line,
+                    own.line,
                     "guard-exclusive-group" if group.exclusive else "guard-no-address",
                     group=group.name,
                 )

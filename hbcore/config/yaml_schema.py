@@ -22,22 +22,22 @@ from hbcore.config.parsers import (
     params,
 )
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
+from hbcore.duration import DURATION_PATTERN
+from hbcore.group_options import AFTER, BOOLEAN, GROUP_OPTIONS, GroupOption
 from hbcore.model.config import RELATIONS, SECRETS_DIR
 from hbcore.model.timing import PROFILES
 
 Schema = dict[str, Any]
 
-_NUMBER = r"([0-9]+\.?[0-9]*|\.[0-9]+)"
 _NULL: Schema = {"type": "null"}
 # hbcored reads every scalar as text, but other YAML parsers turn some into numbers and booleans.
 _SCALAR: Schema = {"type": ["string", "number", "boolean"]}
 _DURATION: Schema = {
-    "description": "Seconds, or milliseconds as in 500ms",
+    "description": "Seconds, or a number with a unit, as in 500ms or 5m",
     "type": ["number", "string"],
     "exclusiveMinimum": 0,
-    "pattern": rf"^{_NUMBER}([MmUu][Ss]([Ee][Cc])?)?$",
+    "pattern": f"^{DURATION_PATTERN}$",
 }
-_LONG_DURATION = rf"{_NUMBER}[A-Za-z]*"
 
 
 def format_schema() -> str:
@@ -94,17 +94,20 @@ def _build_group() -> Schema:
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
         prefer=_ref("nodes"),
-        failover=_choice_or_delay(hbcore_yaml.TAKEOVER_CHOICES),
-        failback=_choice_or_delay(hbcore_yaml.FAILBACK_CHOICES),
         **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
-        exclusive=_boolean(),
-        stale_data=_choice(hbcore_yaml.STALE_DATA_CHOICES),
-        guard=_choice(hbcore_yaml.GUARD_CHOICES),
         checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},
-        all_fail=_choice(hbcore_yaml.ALL_FAIL_CHOICES),
+        **{key: _build_option(option) for key, option in GROUP_OPTIONS.items()},
         hooks=_nullable(_record(hooks.EVENT_KEYS, **events)),
         resources=_mapping(_ref("resource")),
     )
+
+
+def _build_option(option: GroupOption) -> Schema:
+    if option.choices == BOOLEAN:
+        return _boolean()
+    if option.has_delay:
+        return {"anyOf": [_choice(option.choices), {"type": "string", "pattern": f"^{AFTER} +{DURATION_PATTERN}$"}]}
+    return _choice(option.choices)
 
 
 def _build_resource() -> Schema:
@@ -150,8 +153,9 @@ def _build_acceptance() -> Schema:
 
 def _build_hook() -> Schema:
     command = _SCALAR | {"minLength": 1, "maxLength": commands.MAX_COMMAND_CHARS}
-    timeout = {"type": ["number", "string"], "exclusiveMinimum": 0, "pattern": f"^{_LONG_DURATION}$"}
-    record = _record(hooks.HOOK_KEYS, required=["run"], run=command, timeout=timeout, user=_text(commands.USER_PATTERN))
+    record = _record(
+        hooks.HOOK_KEYS, required=["run"], run=command, timeout=_ref("duration"), user=_text(commands.USER_PATTERN)
+    )
     return {"anyOf": [command, record]}
 
 
@@ -161,7 +165,7 @@ def _build_fence_device() -> Schema:
         required=["agent"],
         agent=_text(fence_devices.AGENT_NAME) | {"type": "string"},
         action=_choice(fence_devices.ACTIONS),
-        timeout={key: value for key, value in _DURATION.items() if key != "exclusiveMinimum"},
+        timeout=_ref("duration"),
     )
     return record | {"additionalProperties": _SCALAR}  # the options of the agent
 
@@ -192,11 +196,6 @@ def _one_or_list(item: Schema, limit: int = 0) -> Schema:
 def _choice(words: Iterable[str]) -> Schema:
     choices: list[str | bool] = list(words)
     return {"enum": [*choices, False] if "off" in choices else choices}  # YAML 1.1 reads `off` as false
-
-
-def _choice_or_delay(words: Iterable[str]) -> Schema:
-    delay = {"type": "string", "pattern": f"^after +{_LONG_DURATION}$"}
-    return {"anyOf": [_choice(word for word in words if not word.startswith("after ")), delay]}
 
 
 def _integer(low: int, high: int) -> Schema:

@@ -10,8 +10,7 @@ import re
 import time
 from datetime import datetime, timedelta
 
-_RELATIVE_TIME = re.compile(r"(\d+(?:\.\d+)?)\s*(s|min|m|h|d)\Z")
-_UNIT_S = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
+from hbcore.duration import UNITS_NS, parse_duration_ns
 
 
 def format_time(timestamp: float) -> str:
@@ -38,8 +37,6 @@ def parse_timestamp(text: str, now: float) -> float | None:
     ISO date, and Unix seconds.
     """
     text = text.strip()[:40]
-    if (age_s := parse_duration(text)) is not None:
-        return now - age_s
     try:
         if re.fullmatch(r"\d{9,11}(\.\d+)?", text):
             return float(text)
@@ -50,19 +47,15 @@ def parse_timestamp(text: str, now: float) -> float | None:
             return (at if at.timestamp() <= now else at - timedelta(days=1)).timestamp()
         return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
-        return None
-
-
-def parse_duration(text: str) -> float | None:
-    """Parse a duration with a unit, such as 90s, 10m, 2h or 3d. Return seconds, or None if it is invalid."""
-    match = _RELATIVE_TIME.match(text.strip()[:40])
-    return float(match[1]) * _UNIT_S[match[2]] if match else None
+        age_ns = parse_duration_ns(text)
+        return None if age_ns is None else now - age_ns / 1e9
 
 
 def format_duration_option(seconds: int) -> str:
-    """Format a duration exactly, in the form that `parse_duration` accepts."""
-    unit = next(unit for unit in "dhms" if seconds % _UNIT_S[unit] == 0)
-    return f"{seconds // _UNIT_S[unit]}{unit}"
+    """Format a duration exactly, in the form that `parse_duration_ns` accepts."""
+    ns = seconds * UNITS_NS["s"]
+    unit = next(unit for unit in "dhms" if ns % UNITS_NS[unit] == 0)
+    return f"{ns // UNITS_NS[unit]}{unit}"
 
 
 def format_duration(seconds: float) -> str:

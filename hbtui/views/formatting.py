@@ -5,13 +5,8 @@ The formatting functions never raise for a finite number.
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
-
 from hbcore.messages.short_names import build_short_names as build_short_names  # re-exported for the views
 from hbcore.messages.short_names import shorten_node_names as shorten_node_names
-
-_UNITS_MS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
 
 
 def format_duration(seconds: float | None) -> str:
@@ -56,15 +51,6 @@ def format_age(seconds: float) -> str:
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
     return f"{seconds:.0f} s" if seconds < 60 else format_duration(seconds)
-
-
-@lru_cache
-def parse_duration_ms(text: str) -> float | None:
-    """Convert a duration from the status ("500 ms", "12s", "0.5 s") to milliseconds, or None if it is invalid."""
-    match = re.fullmatch(r"\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)\s*", text)
-    if match is None or (match[2] or "s") not in _UNITS_MS:
-        return None
-    return float(match[1]) * _UNITS_MS[match[2] or "s"]
 
 
 def split_names(text: str) -> list[str]:

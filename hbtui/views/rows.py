@@ -10,9 +10,9 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
+from hbcore.api.client.public import parse_duration_ns
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LinkStatus
 from hbtui.data.filter import RowFilter
-from hbtui.views import formatting
 from hbtui.views.glyphs import (
     Glyphs,
 )
@@ -76,7 +76,7 @@ def get_timing_ms(status: ClusterStatus, option: str, default: float) -> float:
     """Return a timing option from the status in milliseconds, or `default` if it is missing or invalid."""
     for setting in status.settings:
         if setting.option == option:
-            return formatting.parse_duration_ms(setting.value) or default
+            return (parse_duration_ns(setting.value) or 0) / 1e6 or default
     return default
 
 

@@ -13,14 +13,13 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from hbcore.api.client.public import is_secret_name
+from hbcore.api.client.public import is_secret_name, parse_duration_ns
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.widgets.form import FormField, Validator
 
-_DURATION = re.compile(r"(\d+\.?\d*|\.\d+) *(us|usec|ms|msec|s|sec|m|min|h|hr|d)?", re.IGNORECASE)
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 _BOOLEAN_SPELLINGS = (("true", "false"), ("yes", "no"), ("on", "off"), ("1", "0"))
 
@@ -45,7 +44,7 @@ def validate_ip_prefix(value: str) -> str | None:
 
 def validate_duration(value: str) -> str | None:
     """Accept a number of seconds, or a number with a unit, such as 500ms, 4 s or 2m."""
-    return None if _DURATION.fullmatch(value) else format_message("tui-field-duration")
+    return format_message("tui-field-duration") if parse_duration_ns(value) is None else None
 
 
 def validate_word(value: str) -> str | None:

@@ -12,6 +12,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from hbcore.api.client.public import AFTER, GROUP_OPTIONS
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
@@ -33,6 +34,7 @@ from hbtui.wizard.resources import (
 from hbtui.wizard.templates import DEFAULT_URL, GroupTemplate, build_part
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
+DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
 
 
 @dataclass(eq=False)
@@ -232,14 +234,23 @@ class GroupDraft:
         changed = _compare(old_options, self.options)
         settings: dict[str, Any] = {key: changed[key] for key in ("name", "prefer", "note") if key in changed}
         settings |= {key.replace("-", "_"): split_names(changed[key]) for key in CONSTRAINT_KEYS if key in changed}
-        if changed.keys() & {"failback", "failback-delay"}:
-            settings["failback"] = (
-                f"{self.options.get('failback', '')} {self.options.get('failback-delay', '')}".strip()
-            )
-        if "exclusive" in changed:
-            exclusive = changed["exclusive"]
-            settings |= {"exclusive": exclusive == "true"} if exclusive else {"auto_exclusive": True}
-        policy, resource_checks = [], []
+        if "clone" in changed:
+            settings["clone"] = changed["clone"] or "no"
+        meta = [f"{key.removeprefix(META_PREFIX)}={changed[key]}" for key in changed if key.startswith(META_PREFIX)]
+        policy, resource_checks = self._list_resource_changes(by_name=by_name)
+        return GroupSettings(
+            **settings,
+            options=_compare(_join_option_values(old_options), _join_option_values(self.options)),
+            policy=policy,
+            resource_check=resource_checks,
+            check=list(self._list_group_check_changes(old_options)),
+            meta=meta,
+        )
+
+    def _list_resource_changes(self, *, by_name: bool) -> tuple[list[str], list[tuple[str, str]]]:
+        """Return `GroupSettings.policy` and `GroupSettings.resource_check`."""
+        policy: list[str] = []
+        checks: list[tuple[str, str]] = []
         for position, resource in enumerate(self.resources, 1):
             original = resource.original
             subject = original.name if by_name and original else self._name_resource(resource, position)
@@ -249,17 +260,8 @@ class GroupDraft:
             changes = _compare(select_values(old, POLICY), select_values(resource.values, POLICY), resend=resend)
             policy += [f"{subject}:{key}={value}" for key, value in changes.items()]
             if self.has_checks:
-                texts = _list_check_changes(old, resource.values, CHECK, resend=resend)
-                resource_checks += [(subject, text) for text in texts]
-        if "all-fail" in changed:
-            settings["all_fail"] = changed["all-fail"]
-        if "clone" in changed:
-            settings["clone"] = changed["clone"] or "no"
-        settings["meta"] = [
-            f"{k.removeprefix(META_PREFIX)}={v}" for k, v in changed.items() if k.startswith(META_PREFIX)
-        ]
-        checks = list(self._list_group_check_changes(old_options))
-        return GroupSettings(**settings, policy=policy, resource_check=resource_checks, check=checks)
+                checks += [(subject, text) for text in _list_check_changes(old, resource.values, CHECK, resend=resend)]
+        return policy, checks
 
     def _name_resource(self, resource: WizardResource, position: int) -> str:
         """Return the name that hbcored will give to a resource if that is evident, and otherwise its position."""
@@ -284,22 +286,30 @@ def _choose_name(base: str, used: Container[str]) -> str:
 
 
 def _read_options(config: GroupConfigInfo) -> dict[str, str]:
-    failback, __, delay = config.failback.partition(" ")
     options = {
         "name": config.title,
         "prefer": config.preferred_node,
         "note": config.note,
-        "failback": failback,
-        "failback-delay": delay.strip(),
-        "exclusive": "" if config.exclusive is None else str(config.exclusive).lower(),
-        "all-fail": config.all_fail,
         "clone": config.clone,
         **config.relations,
         **{META_PREFIX + name: value for name, value in config.meta.items()},
     }
+    for key, option in GROUP_OPTIONS.items():
+        word, __, delay = config.options.get(key, "").partition(" ")
+        options |= {option.name: word, option.name + DELAY_SUFFIX: delay.strip()}
     for index, check in enumerate(config.checks.values()):
         options |= build_check_values(check, f"check{index}.")
     return options
+
+
+def _join_option_values(fields: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of `GROUP_OPTIONS` as hbcore.yaml writes them, given those of the wizard's fields."""
+    values = {}
+    for key, option in GROUP_OPTIONS.items():
+        values[key] = fields.get(option.name, "")
+        if values[key] == AFTER:
+            values[key] += f" {fields.get(option.name + DELAY_SUFFIX, '')}"
+    return values
 
 
 def _compare(old: Mapping[str, str], new: Mapping[str, str], *, resend: bool = False) -> dict[str, str]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
-from hbcore.api.client.public import is_secret_name, split_parameters
+from hbcore.api.client.public import AFTER, GROUP_OPTIONS, GroupOption, is_secret_name, split_parameters
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -14,7 +14,7 @@ from hbtui.views.formatting import split_names
 from hbtui.widgets.form import FieldKind, FormField, Validator
 from hbtui.widgets.form_fields import build_parameter_fields, build_range_validator, validate_duration, validate_url
 from hbtui.wizard.catalog import ResourceCatalog
-from hbtui.wizard.draft import GroupDraft
+from hbtui.wizard.draft import DELAY_SUFFIX, GroupDraft
 from hbtui.wizard.resources import (
     ADDRESS_KEY,
     ARGUMENT,
@@ -61,34 +61,15 @@ def build_basics_fields(
 def build_policy_fields(
     draft: GroupDraft, other_groups: Sequence[str], has_option: Callable[[str], bool]
 ) -> list[FormField]:
-    """Return the checks, failback, exclusivity, constraints and clone settings that the backend has."""
+    """Return the checks, options, constraints and clone settings that the backend has."""
     fields: list[FormField] = []
     if has_option("check"):
         for prefix in draft.check_prefixes:
             kind = FormField("kind", "Node check", help="Runs on every node. The group leaves a node where it fails.")
             fields += [*_build_check_fields(kind, prefix), _build_leader_field(prefix)]
-        fields.append(
-            FormField("all-fail", "If all nodes fail", kind="choice",
-                      choices=(("", _("keep the group running")), ("stop", _("stop the group"))),
-                      visible_if=lambda values: any(values[f"{prefix}kind"] for prefix in draft.check_prefixes),
-                      help="What happens while no node passes the checks.")
-        )  # fmt: skip
-    if has_option("failback"):
-        modes = (("auto", _("automatic")), ("manual", _("manual")), ("after", _("after a delay")))
-        default = _("default") if draft.config else _("default (manual for services)")
-        fields += [
-            FormField("failback", "Failback", kind="choice", choices=(("", default), *modes),
-                      help="Whether the group returns to its preferred node by itself, which restarts it."),
-            FormField("failback-delay", "Failback delay", example="5m", required=True, validate=validate_duration,
-                      visible_if=lambda values: values["failback"] == "after",
-                      help="How long the preferred node must have been stable."),
-        ]  # fmt: skip
-    if has_option("exclusive"):
-        answers = (("true", _("yes: never on two nodes")), ("false", _("no: a short overlap is harmless")))
-        fields.append(
-            FormField("exclusive", "Exclusive", kind="choice", choices=(("", _("decided by its resources")), *answers),
-                      help="Groups that write data must be exclusive. Others fail over sooner, without fencing.")
-        )  # fmt: skip
+    for option in GROUP_OPTIONS.values():
+        if has_option(option.name):
+            fields += _build_option_fields(option, draft)
     constraints = (
         FormField("starts-after", "Starts after", help="Starts after these groups, and stops before them."),
         FormField("runs-with", "Runs with", help="Runs only on the same node as these groups."),
@@ -100,6 +81,32 @@ def build_policy_fields(
             validate = _build_groups_validator([*other_groups, *configured])
             fields.append(replace(field, hint="none", validate=validate, suggestions=other_groups))
     return [*fields, *(_build_clone_fields(draft) if has_option("clone") else ())]
+
+
+def _build_option_fields(option: GroupOption, draft: GroupDraft) -> list[FormField]:
+    """Return the choice for an option, followed by its delay if it can have one. The default is the first choice."""
+
+    def applies(values: Mapping[str, str]) -> bool:
+        if option.needs == "checks":
+            return any(values.get(f"{prefix}kind") for prefix in draft.check_prefixes)
+        if option.needs == "drbd":  # one that is set must stay visible, so that it can be removed
+            return bool(values[option.name]) or any(resource.kind == "drbd" for resource in draft.resources)
+        return True
+
+    label = format_message(option.label_code)
+    text = format_message(option.help_code)
+    choices: list[str | tuple[str, str]] = [
+        ("", option.default or _("default")),
+        *(word for word in option.choices if word != option.default),
+    ]
+    choice = FormField(option.name, label, kind="choice", choices=choices, help=text[0].upper() + text[1:],
+                       visible_if=applies, translate=False)  # fmt: skip
+    if not option.has_delay:
+        return [choice]
+    delay = FormField(option.name + DELAY_SUFFIX, format_message("group-option-delay", option=label), example="5m",
+                      required=True, validate=validate_duration, help=choice.help, translate=False,
+                      visible_if=lambda values: values[option.name] == AFTER)  # fmt: skip
+    return [replace(choice, choices=[*choices, AFTER]), delay]
 
 
 def _build_clone_fields(draft: GroupDraft) -> list[FormField]:

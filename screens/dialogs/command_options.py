@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, get_args
@@ -12,10 +13,11 @@ from textual.containers import Horizontal, Vertical
 from textual.message import Message
 from textual.widgets import Input, Label
 
+from hbcore.api.client.public import parse_duration_ns
 from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, Scope
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import parse_duration
+from hbcore.messages.time_format import format_duration_option
 from hbtui.state.model import AppModel
 from hbtui.widgets.key_line import GAP, KeyHint, KeyLine
 
@@ -146,10 +148,12 @@ class CommandOptions(Vertical):
 
     def _read_duration(self) -> None:
         text = self.duration_input.value.strip()
-        seconds = round(parse_duration(text) or 0)
+        seconds = math.ceil((parse_duration_ns(text) or 0) / 1e9)
         if 0 < seconds <= MAX_PIN_DURATION_S:
             self.error = ""
             self._change(duration_s=seconds)
         else:
-            self.error = format_message("usage-duration", value=f'"{text}"', days=MAX_PIN_DURATION_S // 86400)
+            self.error = format_message(
+                "usage-duration", value=f'"{text}"', limit=format_duration_option(MAX_PIN_DURATION_S)
+            )
             self._change()

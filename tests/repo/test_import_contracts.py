@@ -157,7 +157,14 @@ def test_only_one_module_imports_paramiko() -> None:
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     trace = probe(package, *SETUP_SCREENS)
     core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
-    assert {name.split(".")[1] for name in core_modules} <= {"api", "messages", "paths", "redact"}
+    assert {name.split(".")[1] for name in core_modules} <= {
+        "api",
+        "messages",
+        "duration",
+        "group_options",
+        "paths",
+        "redact",
+    }
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}

@@ -23,7 +23,7 @@ print(json.dumps([jsonschema.Draft7Validator(schema).is_valid(document) for docu
 """
 VALID = [
     "guard: off",
-    "timing: {keepalive: 200ms, deadtime: 1.5}",
+    "timing: {keepalive: 200ms, deadtime: 1.5s, initdead: 2 min, grace: 5.5}",
     "groups:",
     "groups: {g: {exclusive: 'no', failover: after 5m, runs_with: [a, b]}}",
     "groups: {g: {hooks: {active: [a, {run: b, timeout: 2m}]}}}",
@@ -33,7 +33,7 @@ VALID = [
 INVALID = [
     "profiel: vm",
     "profile: slow",
-    "timing: {deadtime: 2s}",
+    "timing: {deadtime: 2x}",
     "timing: {deadtime: 0}",
     "witness: node3",
     "alerts: {to: [nobody]}",

@@ -172,7 +172,7 @@ def toggle_notifier(layout: Layout, rng: random.Random) -> Words:
 def add_group(layout: Layout, rng: random.Random) -> Words:
     group = Group(pick_new_address(layout, rng), [pick_new_volume(layout, rng)])
     layout.groups.append(group)
-    return "group", "add", f"{group.address}/24", *group.services, "--exclusive", "--prefer", "node2"
+    return "group", "add", f"{group.address}/24", *group.services, "--exclusive", "true", "--prefer", "node2"
 
 
 def delete_group(layout: Layout, rng: random.Random) -> Words:
@@ -204,7 +204,7 @@ def transfer(layout: Layout, rng: random.Random) -> Words:
 def toggle_exclusive(layout: Layout, rng: random.Random) -> Words:
     group = rng.choice([group for group in layout.groups if not group.exclusive] or layout.groups)
     group.exclusive = not group.exclusive
-    return "group", "edit", group.address, "--exclusive" if group.exclusive else "--no-exclusive"
+    return "group", "edit", group.address, "--exclusive", str(group.exclusive).lower()
 
 
 def change_policy(layout: Layout, rng: random.Random) -> Words:

@@ -26,14 +26,14 @@ from hbcore.config.parsers import (
 from hbcore.config.syntax.values import format_time
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
+from hbcore.group_options import GROUP_OPTIONS, GroupOption
+from hbcore.messages import format_message
 from hbcore.model.config import (
-    MANUAL_TAKEOVER,
     SECOND,
     CheckDef,
     CheckKind,
     ClusterConfig,
     FenceDevice,
-    GroupDef,
     Hook,
     HookEvent,
     ResourcePolicy,
@@ -58,8 +58,7 @@ def render_page() -> str:
         profile_table=_render_profile_table(),
         timing_table=_render_timing_table(config.timing),
         guard_table=_render_guard_table(),
-        group_table=_render_group_table(group),
-        takeover_table=_render_takeover_table(),
+        group_table=_render_group_table(),
         hook_event_table=_render_hook_event_table(),
         hook_table=_render_hook_table(),
         max_hooks=hooks.MAX_HOOKS_PER_EVENT,
@@ -196,7 +195,16 @@ def _render_guard_table() -> str:
     return _render_table(VALUE_COLUMNS, hbcore_yaml.GUARD_CHOICES, rows)
 
 
-def _render_group_table(group: GroupDef) -> str:
+def _describe_option(option: GroupOption) -> tuple[str, str, str]:
+    """Return the cells of a group option. They link to its section, if the template has one."""
+    text = format_message(option.help_code)
+    description = text[0].upper() + text[1:]
+    if f"# {option.key}\n" in TEMPLATE.read_text():
+        description += f". See [`{option.key}`](#{option.key})"
+    return _format_literals(option.forms), f"`{option.default}`" if option.default else "see description", description
+
+
+def _render_group_table() -> str:
     group_list = "group or list of groups"
     rows = {
         "name": (
@@ -208,17 +216,6 @@ def _render_group_table(group: GroupDef) -> str:
             "list of nodes",
             "order in ha.cf",
             "The order of preference after the node named in haresources. Unlisted nodes come last",
-        ),
-        "failover": (
-            _format_literals(hbcore_yaml.TAKEOVER_CHOICES),
-            "`manual`" if group.takeover_delay_ns == MANUAL_TAKEOVER else "`auto`",
-            "[When the group is taken over](#failover) after its owner is lost",
-        ),
-        "failback": (
-            _format_literals(hbcore_yaml.FAILBACK_CHOICES),
-            "`auto_failback` in ha.cf",
-            "Whether the group returns to its preferred node automatically. With `after`, that node must first have "
-            "been online and have passed the group's health checks for that long, without interruption",
         ),
         "runs_with": (
             group_list,
@@ -236,31 +233,12 @@ def _render_group_table(group: GroupDef) -> str:
             "Start once the other group is running on any node. Keep running if it stops later",
         ),
         "hooks": ("mapping", NO_DEFAULT, "[Commands to run](#hooks) when the group changes its state on a node"),
-        "exclusive": (
-            "boolean",
-            "[depends on the resources](#exclusive)",
-            "Whether the group must never run on two nodes at once",
-        ),
-        "stale_data": (
-            _format_literals(hbcore_yaml.STALE_DATA_CHOICES),
-            f"`{group.stale_data}`",
-            "Whether a [DRBD](../guide/drbd.md#stale_data) replica that may be stale needs an operator's confirmation",
-        ),
-        "guard": (
-            _format_literals(hbcore_yaml.GUARD_CHOICES),
-            "top-level `guard`",
-            "Whether the [kernel guard](#guard) is used for this group",
-        ),
         "checks": (
             "check or list of checks",
             NO_DEFAULT,
             "[Health checks](#checks) that run on every node. A node is eligible only while all of them pass",
         ),
-        "all_fail": (
-            _format_literals(hbcore_yaml.ALL_FAIL_CHOICES),
-            f"`{group.all_fail}`",
-            "Whether the group keeps running or stops when no node passes its checks",
-        ),
+        **{key: _describe_option(option) for key, option in GROUP_OPTIONS.items()},
         "resources": ("mapping", NO_DEFAULT, "The [policy of each resource](#resources)"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.GROUP_KEYS, rows)
@@ -284,15 +262,6 @@ def _render_hook_table() -> str:
         "user": ("user name", "the user of hbcored", "The user that runs the command"),
     }
     return _render_table(KEY_COLUMNS, hooks.HOOK_KEYS, rows)
-
-
-def _render_takeover_table() -> str:
-    rows = {
-        "auto": ["Take over as soon as it is safe"],
-        "manual": ["Wait for an administrator"],
-        "after 5m": ["Wait for this long, or for an administrator. Any duration up to a day, in `s`, `m`, `h` or `d`"],
-    }
-    return _render_table(VALUE_COLUMNS, hbcore_yaml.TAKEOVER_CHOICES, rows)
 
 
 def _render_policy_table(policy: ResourcePolicy) -> str:

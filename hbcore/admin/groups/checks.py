@@ -24,10 +24,7 @@ TARGET_OPTIONS = "--http, --tcp, --run, --systemd, --link"
 
 def list_changes(given: CheckSettings) -> CheckChanges:
     """Return the settings that are given, as text."""
-    values = {name: value for name, value in msgspec.structs.asdict(given).items() if value is not None}
-    return {
-        name: ("true" if value else "") if isinstance(value, bool) else str(value) for name, value in values.items()
-    }
+    return {name: str(value) for name, value in msgspec.structs.asdict(given).items() if value is not None}
 
 
 def parse_options(options: Sequence[tuple[str, str]]) -> dict[str, CheckChanges | None]:
@@ -65,6 +62,8 @@ def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:
     for key, value in changes.items():
         if key not in KINDS:
             merged[key] = parse_duration(value, f"--{key}") if value and key in ("interval", "timeout") else value
+    if changes.get("leader") == "false":  # the default
+        del merged["leader"]
     return target | {key: value for key, value in merged.items() if value}
 
 

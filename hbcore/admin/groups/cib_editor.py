@@ -211,13 +211,9 @@ def _prepare_promotion(draft: CibDraft, promotable: set[Element]) -> None:
 
 def _resolve_settings(draft: CibDraft, given: GroupSettings) -> CibGroupSettings:
     unsupported = {
-        "--exclusive" if given.exclusive else "--no-exclusive": given.exclusive is not None,
-        "--auto-exclusive": given.auto_exclusive,
-        "--failback": given.failback is not None,
-        "--stale-data": given.stale_data is not None,
+        **{f"--{key.replace('_', '-')}": True for key in given.options},
         "--check": bool(given.check),
         "--resource-check": bool(given.resource_check),
-        "--all-fail": given.all_fail is not None,
     }
     if option := next((option for option, is_given in unsupported.items() if is_given), None):
         raise ControlError("pcmk-option", option=option)

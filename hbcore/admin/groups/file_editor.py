@@ -181,7 +181,7 @@ class GroupFileEditor:
 
     def describe_group(self, group: int) -> GroupConfigInfo:
         lines = self.list_groups()
-        options = self._map_options().get(lines[group].name) or GroupOptions(lines[group].name, 0)
+        options = self._map_options().get(lines[group].name) or GroupOptions(lines[group].name)
         note = haresources_edit.get_comment(self.files.haresources, group, {line.node for line in lines})
         data = yaml_edit.get_data(self.yaml, ("groups", lines[group].name)) or {}
         name, definitions = self.list_display_names()[group], self.list_group_checks(group)
@@ -190,14 +190,11 @@ class GroupFileEditor:
             preferred_node=lines[group].node,
             resources=[resource_spec.format_spec(item) for item in group_edit.list_resources(self.files, group)],
             note=encode_text(note).decode("utf-8", "replace"),
-            exclusive=options.exclusive,
             title=options.title,
             relations={kind: " ".join(c.other for c in constraints if c.kind == kind) for kind in CONSTRAINT_KEYS},
             members=[self._describe_resource(item, options, data) for item in lines[group].resources],
-            failback=data.get("failback", ""),
+            options={key: data[key] if value.delay_ns else value.word for key, value in options.values.items()},
             checks={check.name: checks.describe_check(check, definitions[check.name]) for check in options.checks},
-            all_fail=data.get("all_fail", ""),
-            stale_data=data.get("stale_data", ""),
         )
 
     def _describe_resource(
@@ -254,8 +251,8 @@ class GroupFileEditor:
         with _refuse_unsafe_edit():
             self.files = group_edit.add(self.files, [node, *(item.word for item in resources)], _flatten(given.note))
         self._finish_edit(len(groups), resources, resources, given)
-        if given.failback is None:
-            self.files = group_edit.apply_default_failback(self.files, len(groups), given.exclusive)
+        if "failback" not in given.options:
+            self.files = group_edit.apply_default_failback(self.files, len(groups))
 
     def _find_equivalent_group(self, request: AddGroup) -> int | None:
         """Return the group that has the name, the first address or the resources of a new one, or None."""
@@ -350,15 +347,16 @@ class GroupFileEditor:
             given: The settings of the group.
             policy: The policy to set for the added and replaced resources.
         """
-        replaced, given = replaced or {}, given or GroupSettings()
-        line, current = self.list_groups()[group], group_edit.list_resources(self.files, group)
+        replaced = replaced or {}
+        given = given or GroupSettings()
+        line = self.list_groups()[group]
+        current = group_edit.list_resources(self.files, group)
         if len(dropped) == len(current) and not added:
             raise ControlError("group-last-resource", group=self.list_display_names()[group])
         keeps_first = 0 not in dropped and 0 not in replaced
-        note = None if given.note is None else _flatten(given.note)
         edit = GroupEdit(
             preferred_node=self._resolve_node(given.prefer) if given.prefer else "",
-            comment=None if note is None or note == self.describe_group(group).note else note,
+            comment=self._find_new_comment(group, given.note),
             replaced={n: item.word for n, item in replaced.items()},
             removed=dropped,
             added=[
@@ -374,6 +372,12 @@ class GroupFileEditor:
         new = [item for _, item in added if item.word not in moved]
         new += [item for n, item in replaced.items() if item.agent != current[n].agent]
         self._finish_edit(group, [*(item for _, item in added), *replaced.values()], new, given, policy)
+
+    def _find_new_comment(self, group: int, note: str | None) -> str | None:
+        """Return the comment to write for `note`, or None to keep the present one with its line breaks."""
+        if note is None or _flatten(note) == self.describe_group(group).note:
+            return None
+        return _flatten(note)
 
     def _check_added_addresses(self, group: int, old: GroupLine) -> None:
         """Refuse a new address in front of the first resource, because the group would restart under another name.
@@ -426,15 +430,7 @@ class GroupFileEditor:
             policies[index] = policies.get(index, {}) | values
         if given.name and hbcore_yaml.TITLE_PATTERN.fullmatch(given.name) is None:
             raise ControlError("yaml-group-name", title=given.name)
-        if given.auto_exclusive and given.exclusive is not None:
-            raise ControlError("options-conflict", options="--exclusive, --no-exclusive, --auto-exclusive")
-        edit = GroupEdit(
-            exclusive="auto" if given.auto_exclusive else given.exclusive,
-            title=given.name,
-            failback=_parse_failback(given.failback),
-            stale_data=given.stale_data,
-            policies=policies,
-        )
+        edit = GroupEdit(title=given.name, options=settings.parse_group_options(given.options), policies=policies)
         with _refuse_unsafe_edit():
             self.files = group_edit.edit(self.files, group, edit)
         for item in changed:
@@ -442,12 +438,7 @@ class GroupFileEditor:
             self._other_files |= {path: encode_secret(value) for path, value in item.new_secrets}
         for kind, others in given.constraints.items():
             self._set_constraints(group, kind, others)
-        for query, changes in checks.parse_options(given.resource_check).items():
-            self.set_resource_check(group, settings.find_member_or_position(query, self.list_members(group)), changes)
-        for name, changes in checks.parse_options(given.check).items():
-            self.set_group_check(group, name, changes)
-        if given.check or given.all_fail is not None:
-            self.set_all_fail(group, given.all_fail)
+        self._set_checks(group, given)
 
     def store_spec(
         self, spec: str, previous: StoredResource | None = None, params: Mapping[str, str] | None = None
@@ -526,10 +517,18 @@ class GroupFileEditor:
             self.notes.append(settings.make_finding("warning", "check-shared", name=name, groups=", ".join(others)))
         self.yaml = yaml_edit.add_item(yaml_edit.set_data(self.yaml, ("checks", name), new), path, name)
 
+    def _set_checks(self, group: int, given: GroupSettings) -> None:
+        for query, changes in checks.parse_options(given.resource_check).items():
+            self.set_resource_check(group, settings.find_member_or_position(query, self.list_members(group)), changes)
+        for name, changes in checks.parse_options(given.check).items():
+            self.set_group_check(group, name, changes)
+        if given.check or "all_fail" in given.options:
+            self.set_all_fail(group, None)
+
     def set_all_fail(self, group: int, value: str | None) -> None:
-        """Set `all_fail`, or keep it if `value` is None. It is removed if it is "" or if the group has no checks."""
+        """Set `all_fail`, or keep it if `value` is None. It is removed if the group has no checks."""
         path = self._get_group_path(group, "all_fail")
-        if value == "" or not self.list_group_checks(group):
+        if not self.list_group_checks(group):
             self.yaml = yaml_edit.remove_key(self.yaml, path)
         elif value:
             self.yaml = yaml_edit.set_data(self.yaml, path, value)
@@ -601,17 +600,6 @@ def _refuse_bad_spec(spec: str) -> Iterator[None]:
         raise ControlError("group-argument-order", value=mask_secrets(spec)) from None
     except resource_spec.ParameterError as error:
         raise ControlError(error.code, **error.message_args) from None
-
-
-def _parse_failback(value: str | None) -> str | None:
-    """Return the value for hbcore.yaml. A duration alone stands for "after" that duration."""
-    if not value or value in ("auto", "manual"):
-        return value
-    delay = value.removeprefix("after").strip()
-    if not delay[:1].isdigit():
-        raise ControlError("option-choice", option="--failback", allowed=", ".join(hbcore_yaml.FAILBACK_CHOICES))
-    settings.parse_duration(delay, "--failback")
-    return f"after {delay}"
 
 
 def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Literal
+from typing import Literal, TypeVar
 
 from msgspec import Struct
 
@@ -15,11 +15,14 @@ from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import META_PREFIX, PolicySettings
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.parsers import hbcore_yaml, params
-from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int, parse_long_time_ns
+from hbcore.config.syntax import values
+from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int
+from hbcore.group_options import GROUP_OPTIONS
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY
 from hbcore.redact import mask_secrets
 
+T = TypeVar("T")
 Policy = dict[str, str]  # values by key in hbcore.yaml; "" restores the default
 
 _POLICY_OPTION = re.compile(r"(.+):([a-z_]+|meta\.[\w.-]+)=(.*)")
@@ -273,23 +276,34 @@ def format_policy_flag(key: str, *, flag: bool) -> str:
 
 def parse_duration(value: str, option: str) -> str:
     """Convert a duration such as "2m" to the notation of hbcore.yaml. Raises ControlError if it is invalid or 0."""
-    if not (ns := _require_valid(parse_long_time_ns(value), option)):
-        raise ControlError("time-zero", option=option, example="30s")
-    return format_config_time(ns)
+    return format_config_time(_require_valid(values.parse_duration(value), option))
 
 
-def _require_valid(parsed: int | ParseFailure, option: str) -> int:
+def parse_group_options(given: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of `GROUP_OPTIONS` to write to hbcore.yaml. Raises ControlError if one is invalid."""
+    parsed = dict(given)
+    for key, text in given.items():
+        if key not in GROUP_OPTIONS:
+            raise ControlError("option-choice", option="options", allowed=", ".join(GROUP_OPTIONS))
+        if text:
+            option = GROUP_OPTIONS[key]
+            value = _require_valid(hbcore_yaml.parse_option_value(option, text), f"--{option.name}")
+            parsed[key] = " ".join(text.split()) if value.delay_ns else value.word
+    return parsed
+
+
+def _require_valid(parsed: T | ParseFailure, option: str) -> T:
     if isinstance(parsed, ParseFailure):
         raise ControlError(parsed.code, **{**dict(parsed.args), "option": option})
     return parsed
 
 
-def decode_params(values: Mapping[str, bytes]) -> dict[str, str]:
+def decode_params(given: Mapping[str, bytes]) -> dict[str, str]:
     """Return the parameters of a request as text. Raises ControlError if a name or a value is invalid."""
-    decoded = {name: value.decode("utf-8", "replace") for name, value in values.items()}
+    decoded = {name: value.decode("utf-8", "replace") for name, value in given.items()}
     for name, value in decoded.items():
         if params.PARAMETER_NAME.fullmatch(name) is None:
             raise ControlError("param-name", name=name)
-        if "\0" in value or value.encode() != values[name]:
+        if "\0" in value or value.encode() != given[name]:
             raise ControlError("param-value", name=name, limit=params.MAX_VALUE_BYTES)
     return decoded

@@ -68,10 +68,14 @@ from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
+from hbcore.duration import parse_duration_ns
+from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
 from hbcore.paths import get_config_dir
 from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
 
 __all__ = [
+    "AFTER",
+    "GROUP_OPTIONS",
     "MASK",
     "POLL_INTERVAL_S",
     "RELOAD_TIMEOUT_S",
@@ -86,6 +90,7 @@ __all__ = [
     "ControlError",
     "Disconnected",
     "EventUpdate",
+    "GroupOption",
     "HostKeyPrompt",
     "Incident",
     "JournalFollower",
@@ -148,6 +153,7 @@ __all__ = [
     "list_ssh_routes",
     "mask_secrets",
     "merge_statuses",
+    "parse_duration_ns",
     "parse_host",
     "parse_target",
     "query_node",

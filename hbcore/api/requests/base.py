@@ -67,14 +67,17 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
     def format_field(self, name: str, value: Any) -> Iterator[str]:
         """Yield the words for one field. Override this for a field that the rules below do not fit.
 
-        A list repeats its option, and a tuple gives several values to one. `bytes` hold secrets and file contents,
-        which are never on a command line.
+        A list repeats its option, and a tuple gives several values to one. Each item of a dictionary is an option of
+        its own. `bytes` hold secrets and file contents, which are never on a command line.
         """
         option = name.replace("_", "-")
         if isinstance(value, bool):
             yield f"--{option}" if value else f"--no-{option}"
         elif isinstance(value, OptionSet):
             yield from self._format_struct(value)
+        elif isinstance(value, dict):
+            for key, item in value.items():
+                yield from self.format_field(key, item)
         elif isinstance(value, list):
             for item in value or [""]:  # an empty list that is not the default clears a setting
                 yield from self.format_field(name, item)

@@ -25,9 +25,8 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
             else to the one with the fewest groups.
         name: The group's name.
         note: A comment on the group.
-        exclusive: Whether the group must never run on two nodes at once (hbcored only).
-        auto_exclusive: Remove the setting `exclusive`, so that the resources decide.
-        failback: "auto", "manual", or "after" and a duration, as in hbcore.yaml (hbcored only).
+        options: The options that take a single value, such as "failback", with the keys and values of hbcore.yaml
+            (hbcored only).
         starts_after: The groups that must be running before it starts.
         runs_with: The groups with which it shares a node.
         never_with: The groups with which it does not share a node.
@@ -37,8 +36,6 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         resource_check: Health checks of its resources, as pairs of RESOURCE and KEY=VALUE with the fields of
             `CheckSettings`. An empty second item removes the check (hbcored only).
         check: Checks that a node must pass to run the group, likewise as pairs of a check's name and KEY=VALUE.
-        all_fail: Whether the group keeps running or stops if no node passes its checks (hbcored only).
-        stale_data: Whether a DRBD replica that may be stale is promoted only after a confirmation (hbcored only).
         clone: Whether it runs on several nodes at once, and whether one instance is promoted (Pacemaker only).
         meta: Its meta attributes, as NAME=VALUE. An empty value removes one (Pacemaker only).
     """
@@ -46,17 +43,13 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     prefer: str | None = None
     name: str | None = None
     note: str | None = None
-    exclusive: bool | None = None
-    auto_exclusive: bool = False
-    failback: str | None = None
+    options: Annotated[dict[str, Annotated[str, Meta(max_length=64)]], Meta(max_length=64)] = {}
     starts_after: WordList | None = None
     runs_with: WordList | None = None
     never_with: WordList | None = None
     policy: WordList = []
     resource_check: PairList = []
     check: PairList = []
-    all_fail: Literal["keep", "stop", ""] | None = None
-    stale_data: Literal["confirm", "allow", ""] | None = None
     clone: Literal["yes", "promotable", "no"] | None = None
     meta: WordList = []
 

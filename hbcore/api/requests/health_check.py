@@ -25,7 +25,7 @@ class CheckSettings(OptionSet, frozen=True, kw_only=True):
         rise: The number of consecutive successes after which the check passes.
         fall: The number of consecutive failures after which the check fails.
         user: The user that runs the command; "" for the default.
-        leader: The check passes only on the leader of a service such as Patroni. Only for the checks of a group.
+        leader: "true" if the check passes only on the leader of a service such as Patroni. Only for a group.
     """
 
     http: str | None = None
@@ -38,7 +38,7 @@ class CheckSettings(OptionSet, frozen=True, kw_only=True):
     rise: Threshold | None = None
     fall: Threshold | None = None
     user: str | None = None
-    leader: bool | None = None
+    leader: Literal["true", "false", ""] | None = None
 
 
 class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):

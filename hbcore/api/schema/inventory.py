@@ -95,15 +95,12 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
         resources: Its resources in haresources syntax. With hbcored, they include their `params`, the first one gives
             the group its name, and "****" stands for a value that an edit keeps, such as a password.
         note: The comment above it in haresources. With Pacemaker, its description.
-        exclusive: As in `GroupStatus.exclusive`, or null if that is derived from the resources.
         title: As in `GroupStatus.title`.
         relations: Its constraints. Each key is the option of `hbctl group` that sets one, such as "starts-after", and
             each value is a list of names separated by spaces.
         members: The settings of each item of `resources`.
-        failback: That setting in hbcore.yaml; "" if it is omitted.
+        options: The options that take a single value and are set, such as "failback", by key in hbcore.yaml.
         checks: The group's health checks by name, each as in `ResourceConfigInfo.check`.
-        all_fail: That setting in hbcore.yaml; "" if it is omitted.
-        stale_data: That setting in hbcore.yaml; "" if it is omitted.
         clone: "yes" for a Pacemaker clone, "promotable" for a promotable one, and otherwise "".
         meta: Its meta attributes with Pacemaker. Those of a standalone resource are in the policy of its member.
     """
@@ -111,13 +108,10 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     preferred_node: str
     resources: list[str]
     note: str = ""
-    exclusive: bool | None = None
     title: str = ""
     relations: dict[str, str] = {}
     members: list[ResourceConfigInfo] = []
-    failback: str = ""
+    options: dict[str, str] = {}
     checks: dict[str, dict[str, str]] = {}
-    all_fail: str = ""
-    stale_data: str = ""
     clone: str = ""
     meta: dict[str, str] = {}

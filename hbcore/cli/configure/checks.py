@@ -21,7 +21,7 @@ _check_options = combine_decorators(
     option("--fall", metavar="N", type=int, help="help-health-check-fall"),
     option("--rise", metavar="N", type=int, help="help-health-check-rise"),
     option("--user", metavar="USER", help="help-health-check-user"),
-    option("--leader/--no-leader", default=None, help="help-health-check-leader"),
+    option("--leader", metavar="true|false", type=click.Choice(("true", "false", "")), help="help-health-check-leader"),
     option("--remove", is_flag=True, help="help-health-check-remove"),
 )
 
@@ -40,7 +40,7 @@ def resource_check(invocation: Invocation, resource: str, group: str | None, rem
 @argument("group", help="help-group-full-name")
 @_check_options
 @option("--name", metavar="NAME", help="help-health-check-name")
-@option("--all-fail", type=click.Choice(("keep", "stop")), help="help-health-check-all-fail")
+@option("--all-fail", type=click.Choice(("keep", "stop")), help="help-group-all-fail")
 @edit_options
 def group_check(
     invocation: Invocation,

@@ -21,6 +21,7 @@ from hbcore.cli.command import (
     option,
 )
 from hbcore.cli.passwords import fill_passwords
+from hbcore.group_options import GROUP_OPTIONS
 from hbcore.messages import format_message
 
 _OPTION_ORDER = "hbctl.option_order"  # a key in `click.Context.meta`
@@ -36,24 +37,16 @@ _settings_options = combine_decorators(
     option("--name", metavar="NAME", help="help-group-set-name"),
     option("--prefer", metavar="NODE", help="help-group-prefer"),
     option("--note", metavar="TEXT", help="help-group-note"),
-    option("--failback", metavar="auto|manual|DELAY", help="help-group-failback"),
-    option("--exclusive/--no-exclusive", default=None, help="help-group-exclusive"),
-    option("--auto-exclusive", is_flag=True, help="help-group-auto-exclusive"),
+    *(
+        option(f"--{declared.name}", metavar="|".join(declared.forms), help=declared.help_code)
+        for declared in GROUP_OPTIONS.values()
+    ),
     option("--starts-after", help="help-group-starts-after", **_GROUP_LIST),
     option("--runs-with", help="help-group-runs-with", **_GROUP_LIST),
     option("--never-with", help="help-group-never-with", **_GROUP_LIST),
     option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
     option("--resource-check", metavar="RESOURCE KEY=VALUE", nargs=2, multiple=True, help="help-group-resource-check"),
     option("--check", metavar="NAME KEY=VALUE", nargs=2, multiple=True, help="help-group-set-check"),
-    option(
-        "--all-fail", metavar="keep|stop", type=click.Choice(("keep", "stop", "")), help="help-health-check-all-fail"
-    ),
-    option(
-        "--stale-data",
-        metavar="confirm|allow",
-        type=click.Choice(("confirm", "allow", "")),
-        help="help-group-stale-data",
-    ),
     option("--clone", type=click.Choice(("yes", "promotable", "no")), help="help-group-clone"),
     option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
 )
@@ -61,7 +54,9 @@ _settings_options = combine_decorators(
 
 def _build_settings(**settings: Any) -> GroupSettings:
     lists = {name: list(settings[name]) for name in ("policy", "resource_check", "check", "meta")}
-    return GroupSettings(**settings | lists)
+    given = {key: settings.pop(key) for key in GROUP_OPTIONS}
+    options = {key: value for key, value in given.items() if value is not None}
+    return GroupSettings(**settings | lists, options=options)
 
 
 @command

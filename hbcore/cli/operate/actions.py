@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
+import math
 import sys
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, cast, get_args
@@ -25,10 +26,9 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, ActionPlan, Scope, SettleResult
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
-from hbcore.cli.command import HbctlCommand, Invocation, action_options, argument, command, option
+from hbcore.cli.command import DurationType, HbctlCommand, Invocation, action_options, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
-from hbcore.messages.time_format import parse_duration
 
 if TYPE_CHECKING:
     from hbcore.api.client.connection import ApiClient
@@ -45,12 +45,7 @@ UNCONFIRMED_ERRORS = {"force-quorum": "force-unconfirmed", "drbd-promote": "data
 
 
 def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
-    if text is None:
-        return 0
-    seconds = round(parse_duration(text) or 0)
-    if not 0 < seconds <= MAX_PIN_DURATION_S:
-        raise click.BadParameter(format_message("usage-duration", value=text, days=MAX_PIN_DURATION_S // 86400))
-    return seconds
+    return 0 if text is None else math.ceil(DurationType(MAX_PIN_DURATION_S).convert(text, param, ctx))
 
 
 def _default_node(node: str | None) -> str:

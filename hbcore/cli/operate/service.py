@@ -7,15 +7,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import click
-
 from hbcore.admin import service, whole_cluster
 from hbcore.admin.cluster_nodes import ClusterNodes, open_nodes
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.host import DEFAULT_STOP_TIMEOUT_S, ReloadDaemon, StartDaemon, StopDaemon
 from hbcore.api.server.listener import default_socket_path
 from hbcore.cli.changes import review_plan, run_change
-from hbcore.cli.command import MAX_TIMEOUT_S, Invocation, command, confirmation_options, option
+from hbcore.cli.command import MAX_TIMEOUT_S, DurationType, Invocation, command, confirmation_options, option
 from hbcore.cli.output import EXIT_OK
 
 
@@ -38,8 +36,8 @@ def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
 @option("--force", is_flag=True, help="help-stop-force")
 @option(
     "--timeout",
-    metavar="SECONDS",
-    type=click.FloatRange(0, MAX_TIMEOUT_S, min_open=True),
+    metavar="DURATION",
+    type=DurationType(MAX_TIMEOUT_S),
     default=DEFAULT_STOP_TIMEOUT_S,
     help="help-stop-timeout",
 )

@@ -8,7 +8,6 @@ values is left to `hbctl check`.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Literal
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -23,7 +22,6 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import RELATIONS, Resource, Severity
 
 PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value, or "" to remove it
-ExclusiveOption = bool | Literal["auto"] | None  # "auto": the resources decide; None: not given
 
 
 class UnsafeEditError(Exception):
@@ -44,10 +42,8 @@ class GroupEdit(Struct, frozen=True):
 
     Attributes:
         comment: The comment line above the group; "" removes it.
-        exclusive: Whether the group is exclusive; "auto" removes the setting, so that its resources decide.
         title: The display name; "" removes it.
-        failback: The value of that key in hbcore.yaml; "" removes the setting.
-        stale_data: Likewise.
+        options: The values of `GROUP_OPTIONS`, by key; "" removes one.
         replaced: The new text of resources, by index.
         removed: The indexes of the resources to remove.
         added: (index of the preceding resource, new resource) pairs.
@@ -56,14 +52,15 @@ class GroupEdit(Struct, frozen=True):
 
     preferred_node: str = ""
     comment: str | None = None
-    exclusive: ExclusiveOption = None
     title: str | None = None
-    failback: str | None = None
-    stale_data: str | None = None
+    options: Mapping[str, str] = field(default_factory=dict)
     replaced: Mapping[int, str] = field(default_factory=dict)
     removed: Sequence[int] = ()
     added: Sequence[tuple[int, str]] = ()
     policies: PolicyOptions = field(default_factory=dict)
+
+
+_NO_CHANGE = GroupEdit()
 
 
 class _GroupDraft(Struct):
@@ -86,16 +83,19 @@ def add(files: GroupFiles, words: Sequence[str], comment: str = "") -> GroupFile
     return _finish_edit(files, haresources_edit.add_group(files.haresources, words, comment), drafts)
 
 
-def apply_default_failback(files: GroupFiles, group: int, exclusive: ExclusiveOption = None) -> GroupFiles:
+def apply_default_failback(files: GroupFiles, group: int) -> GroupFiles:
     """Give a new group manual failback if it has a service or is exclusive, because a failback would restart it.
 
-    `group` is its position in haresources, and `exclusive` its explicit setting, if any. Files with errors are
-    returned unchanged.
+    `group` is its position in haresources. Files with errors are returned unchanged.
     """
     if any(problem.severity is Severity.ERROR for problem in haresources.parse(files.haresources)[1]):
         return files
-    has_service = any(resource.is_service for resource in _merge_params(files).groups[group].resources)
-    return edit(files, group, GroupEdit(failback="manual")) if has_service or exclusive is True else files
+    parsed = _merge_params(files)
+    line = parsed.groups[group]
+    is_exclusive = any(o.group == line.name and o.get_value("exclusive").word == "true" for o in parsed.yaml.groups)
+    if is_exclusive or any(resource.is_service for resource in line.resources):
+        return edit(files, group, GroupEdit(options={"failback": "manual"}))
+    return files
 
 
 def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> GroupFiles:
@@ -271,7 +271,7 @@ def _finish_edit(
     text: str,
     drafts: Sequence[_GroupDraft],
     edited: _GroupDraft | None = None,
-    change: GroupEdit | None = None,
+    change: GroupEdit = _NO_CHANGE,
 ) -> GroupFiles:
     """Verify the new haresources `text` against `drafts`, and update hbcore.yaml to match.
 
@@ -284,36 +284,40 @@ def _finish_edit(
     expected = haresources.parse("".join(" ".join(draft.words) + "\n" for draft in drafts))[0]
     if _to_comparable(groups) != _to_comparable(expected):
         raise UnsafeEditError(text)
+    pairs = list(zip(drafts, groups, strict=True))
+    renamed = {draft.name: group.name for draft, group in pairs if draft.name not in ("", group.name)}
     yaml = files.yaml
-    renamed: dict[str, str] = {}
-    for draft, group in zip(drafts, groups, strict=True):
-        if draft.name and draft.name != group.name:
-            renamed[draft.name] = group.name
-        if draft is edited and change is not None and change.title is not None:  # constraints may use the display name
+    for draft, group in pairs:
+        if draft is edited and change.title is not None:  # constraints may use the display name
             for title in yaml_edit.get_scalars(yaml, ("groups", draft.name, "name")):
                 renamed[title] = change.title or group.name
-    for path in _list_acceptance_paths(yaml) if renamed else ():
-        yaml = yaml_edit.replace_scalars(yaml, path, renamed)
-    for draft, group in zip(drafts, groups, strict=True):
-        for kind in RELATIONS:
-            if renamed and kind in yaml:  # each call parses the whole text
-                yaml = yaml_edit.replace_scalars(yaml, ("groups", draft.name, kind), renamed)
+    if renamed:
+        yaml = _rename_references(yaml, drafts, renamed)
+    for draft, group in pairs:
         yaml = _rename_policies(yaml, draft, group)
-        if yaml and draft.name and draft.name != group.name:
+        if yaml and draft.name not in ("", group.name):
             yaml = yaml_edit.rename_key(yaml, ("groups", draft.name), group.name)
-        if draft is edited and change is not None:
+        if draft is edited:
             yaml = _apply_yaml_options(yaml, group, change)
     return GroupFiles(text, yaml)
 
 
+def _rename_references(yaml: str, drafts: Sequence[_GroupDraft], renamed: Mapping[str, str]) -> str:
+    """Return `yaml` with the new names of groups in its accepted risks and constraints."""
+    kinds = [kind for kind in RELATIONS if kind in yaml]  # each replacement parses the whole text
+    constraint_paths = [("groups", draft.name, kind) for draft in drafts for kind in kinds]
+    for path in (*_list_acceptance_paths(yaml), *constraint_paths):
+        yaml = yaml_edit.replace_scalars(yaml, path, renamed)
+    return yaml
+
+
 def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
     group_path = ("groups", group.name)
-    exclusive = {None: None, "auto": "", True: "true", False: "false"}[change.exclusive]
-    options = {"exclusive": exclusive, "name": change.title, "failback": change.failback}
-    for key, value in (options | {"stale_data": change.stale_data}).items():
+    title = {} if change.title is None else {"name": change.title}
+    for key, value in {**title, **change.options}.items():
         if value:
             yaml = yaml_edit.set_data(yaml, (*group_path, key), value)
-        elif value == "" and yaml:
+        elif yaml:
             yaml = yaml_edit.remove_key(yaml, (*group_path, key))
     for index, policy in change.policies.items():
         path, values = _find_policy_path(yaml, group, index), {key: value for key, value in policy.items() if value}

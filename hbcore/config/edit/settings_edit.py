@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
 from msgspec import Struct
@@ -14,10 +13,9 @@ from hbcore.config.parsers.hbcore_yaml import TIMING_KEYS
 from hbcore.config.syntax.values import (
     format_config_time,
     format_time,
-    join_time_unit,
-    parse_long_time_ns,
     parse_time_ns,
 )
+from hbcore.duration import parse_duration_ns
 from hbcore.model.config import ClusterConfig, GuardMode
 from hbcore.model.timing import PROFILES
 
@@ -120,10 +118,6 @@ class SettingsEditor(Struct):
 
 
 def _normalize_time(word: str) -> str:
-    """Convert a duration such as "1.5s" or "2m" to the units that the files accept. Leave any other text unchanged."""
-    word = join_time_unit(word)
-    if re.fullmatch(r"[0-9.]+s", word):
-        return word.removesuffix("s")
-    if not isinstance(parse_time_ns(word), int) and isinstance(ns := parse_long_time_ns(word), int):
-        return format_config_time(ns)
-    return word
+    """Convert a duration such as "1.5s" or "2m" to the syntax of ha.cf. Leave any other text unchanged."""
+    ns = parse_duration_ns(word)
+    return word if ns is None or parse_time_ns(word) == ns else format_config_time(ns)

@@ -29,10 +29,10 @@ from hbcore.config.syntax.values import (
     make_failure,
     parse_bool,
     parse_device,
+    parse_duration,
     parse_int,
-    parse_time_ns,
 )
-from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section
+from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section, report_failure
 from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 
 KINDS = tuple(kind.value for kind in CheckKind)
@@ -120,7 +120,7 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
         else:
             field, parsed = _parse_setting(kinds[0], key, get_text(value))
         if isinstance(parsed, ParseFailure):
-            report.error(get_line(value), parsed.code, **{"option": key, **dict(parsed.args)})
+            report_failure(parsed, key, value, report)
         elif parsed is not None:
             fields[field] = parsed
     if len(fields) < len(entries):
@@ -135,7 +135,7 @@ def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int
     if not word or len(word) > MAX_TARGET_CHARS or not word.replace("\t", " ").isprintable():
         return key, make_failure("check-value", limit=MAX_TARGET_CHARS)
     if key in ("interval", "timeout"):
-        ns = parse_time_ns(word)
+        ns = parse_duration(word)
         if isinstance(ns, int) and ns < MIN_TIME_NS:
             return key, make_failure("check-time-short", min=format_config_time(MIN_TIME_NS))
         return f"{key}_ns", ns

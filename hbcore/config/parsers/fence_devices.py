@@ -22,8 +22,7 @@ import yaml
 
 from hbcore.config.parsers.params import names_secret_file, parse_secret_file
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
-from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_mapping
+from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_duration_entry, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
 from hbcore.redact import is_secret_name
 
@@ -71,11 +70,7 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         report.error(line, "fencing-agent", node=node, agent=agent or "none")
         return None
     action, _ = parse_choice(settings, "action", ACTIONS, report)
-    timeout = settings.get("timeout")
-    timeout_ns = 60 * SECOND if timeout is None else parse_long_time_ns(get_text(timeout))
-    if isinstance(timeout_ns, ParseFailure):
-        report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
-        return None
+    timeout_ns = parse_duration_entry(settings, "timeout", report) or 60 * SECOND
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
     options = {name: get_text(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():

@@ -13,13 +13,9 @@
     groups:
       192.168.100.100: {name: web, exclusive: false}   # display name; whether it must never run on two nodes at once
       192.168.100.101:
-        guard: off
+        failover: after 5m                   # and the other options in hbcore.group_options
         checks: [proxy]                      # a node is eligible only while these pass
-        all_fail: stop                       # if no node passes; or keep
         prefer: [node4, node2]               # takeover order after the node named in haresources
-        failback: manual                     # stay when the preferred node returns; auto moves the group back
-        failover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
-        stale_data: allow                    # promote a DRBD replica that may be stale; or confirm
         runs_with: web                       # run on the same node as this group, or list of groups
         never_with: mail                     # run on a different node than this group, if there is one
         starts_after: ldap                   # start once this group is running
@@ -46,30 +42,32 @@ from msgspec.structs import replace
 
 from hbcore.config.parsers import accepted_risks, alert_targets, constraints, fence_devices, hooks, params
 from hbcore.config.parsers.checks import CheckDefinitions
-from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.parsers.params import Parameter
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.config.syntax.values import (
     ParseFailure,
+    make_failure,
     parse_bool,
+    parse_duration,
     parse_int,
-    parse_long_time_ns,
     parse_node_name,
-    parse_time_ns,
 )
 from hbcore.config.syntax.yaml_tree import (
     compose_yaml,
     get_key_line,
     get_line,
     is_null,
+    match_choice,
     parse_choice,
+    parse_duration_entry,
     parse_mapping,
     parse_section,
+    report_failure,
 )
+from hbcore.group_options import AFTER, BOOLEAN, GROUP_OPTIONS, GroupOption
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
-    MANUAL_TAKEOVER,
     RELATIONS,
     SECOND,
     AcceptedRisk,
@@ -82,7 +80,6 @@ from hbcore.model.config import (
     OnFail,
     Problem,
     ResourcePolicy,
-    StaleData,
 )
 from hbcore.model.timing import PROFILES
 
@@ -102,20 +99,7 @@ TOP_LEVEL_KEYS = (
     accepted_risks.SECTION,
 )
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance", "fence_delay")
-GROUP_KEYS = (
-    "name",
-    "prefer",
-    "failover",
-    "failback",
-    *RELATIONS,
-    "exclusive",
-    "stale_data",
-    "guard",
-    "checks",
-    "all_fail",
-    "hooks",
-    "resources",
-)
+GROUP_KEYS = ("name", "prefer", *RELATIONS, "checks", *GROUP_OPTIONS, "hooks", "resources")
 POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
     "monitor_interval": "monitor_ns",
     "monitor_timeout": "status_ns",
@@ -127,15 +111,11 @@ POLICY_TIME_FIELDS = {  # the field of `ResourcePolicy` for each key
 POLICY_FLAGS = ("has_status", "per_node")
 POLICY_KEYS = (*POLICY_TIME_FIELDS, "restarts", "on_fail", *POLICY_FLAGS, "check", "params", "disabled")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
-GUARD_CHOICES = tuple(g.value for g in GuardMode)
-FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
-ALL_FAIL_CHOICES = tuple(a.value for a in AllFail)
-STALE_DATA_CHOICES = tuple(s.value for s in StaleData)
+GUARD_CHOICES = GROUP_OPTIONS["guard"].choices
 QUORUM_CHOICES = ("auto", "majority")
 ARP_REPLIES_CHOICES = ("trusted", "untrusted")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
 MONITOR_NEVER = "never"
-TAKEOVER_CHOICES = ("auto", "manual", "after 5m")  # "after" accepts any duration
 MIN_MONITOR_INTERVAL_NS = SECOND
 MAX_RESTARTS = 1000
 TITLE_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")
@@ -152,31 +132,40 @@ class PolicyEntry(Struct, frozen=True):
     disabled: bool = False
 
 
-class GroupOptions(Struct, frozen=True):
-    """A group's settings in hbcore.yaml, with their line numbers. None and "" mean that a setting is omitted.
+class OptionValue(Struct, frozen=True):
+    """The value of one of `GROUP_OPTIONS`.
 
-    `title` is the display name, from the `name` key.
+    Attributes:
+        word: One of the option's choices, or `AFTER`. It is "" if the option is omitted and has no fixed default.
+        delay_ns: The duration that follows `AFTER`.
+        line: Its line, or 0 if it is omitted.
+    """
+
+    word: str
+    delay_ns: int = 0
+    line: int = 0
+
+
+class GroupOptions(Struct, frozen=True):
+    """A group's settings in hbcore.yaml, with their line numbers.
+
+    `title` is the display name, from the `name` key. `values` has those of `GROUP_OPTIONS` that are set, by key.
     """
 
     group: str
-    line: int
-    exclusive: bool | None = None
-    exclusive_line: int = 0
-    guard: GuardMode | None = None
-    guard_line: int = 0
-    policies: tuple[PolicyEntry, ...] = ()
+    line: int = 0
     title: str = ""
     title_line: int = 0
     prefer: tuple[LocatedWord, ...] = ()
-    takeover_delay_ns: int = 0  # see `GroupDef.takeover_delay_ns`
-    failback: bool | None = None
     constraint_entries: constraints.ConstraintEntries = ()
-    failback_delay_ns: int = 0
     checks: tuple[CheckDef, ...] = ()
-    all_fail: AllFail = AllFail.KEEP
+    values: dict[str, OptionValue] = field(default_factory=dict)
     hooks: tuple[Hook, ...] = ()
-    stale_data: StaleData = StaleData.CONFIRM
-    stale_data_line: int = 0
+    policies: tuple[PolicyEntry, ...] = ()
+
+    def get_value(self, key: str) -> OptionValue:
+        """Return the value of one of `GROUP_OPTIONS`, or its default."""
+        return self.values.get(key) or OptionValue(GROUP_OPTIONS[key].default)
 
 
 class HbcoreYaml(Struct, frozen=True):
@@ -248,96 +237,90 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
 
 
 def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[str, tuple[int, int]]:
-    times: dict[str, tuple[int, int]] = {}
-    for option, node in entries.items():
-        example = EXAMPLES.get(option, f"{option} 60").replace(" ", ": ", 1)
-        word = node.value if isinstance(node, yaml.ScalarNode) else ""
-        ns = parse_time_ns(word)
-        if not word:
-            report.error(get_line(node), "no-value", option=option, example=example)
-        elif isinstance(ns, ParseFailure):
-            report.error(get_line(node), ns.code, option=option, **dict(ns.args))
-        elif ns == 0:
-            report.error(get_line(node), "time-zero", option=option, example=example)
-        else:
-            times[option] = (ns, get_line(node))
-    return times
+    """Return the nanoseconds and the line of each valid duration."""
+    return {
+        key: (ns, get_line(node)) for key, node in entries.items() if (ns := parse_duration_entry(entries, key, report))
+    }
 
 
 def _parse_group(
     name: str, line: int, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
 ) -> GroupOptions | None:
+    """Return a group's settings, or None if it has no valid ones."""
     entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
-    exclusive, exclusive_line = _parse_boolean(entries, "exclusive", report)
-    guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
-    resources = parse_section(entries, "resources", None, report)
-    policies = tuple(
-        _parse_policy(resource, get_key_line(entries["resources"], resource), policy, definitions, report)
-        for resource, policy in resources.items()
-    )
     title, title_line = _parse_title(entries, report)
-    prefer = _parse_node_list(entries, "prefer", report)
-    takeover, takeover_delay_ns, takeover_line = _parse_choice_or_delay(entries, "failover", TAKEOVER_CHOICES, report)
-    failback, failback_delay_ns, failback_line = _parse_choice_or_delay(entries, "failback", FAILBACK_CHOICES, report)
-    constraint_entries = constraints.parse(entries, report)
-    checks = definitions.parse_group_checks(entries.get("checks"))
-    all_fail, all_fail_line = parse_choice(entries, "all_fail", ALL_FAIL_CHOICES, report)
-    if all_fail and "checks" not in entries:
-        report.warning(all_fail_line, "all-fail-unused", group=name)
-    if any(check.leader for check in checks) and all_fail != AllFail.STOP:
-        report.error(all_fail_line or get_line(entries["checks"]), "leader-check-needs-stop", group=name)
-    elif checks and all(check.leader for check in checks):
-        report.warning(get_line(entries["checks"]), "leader-check-alone", group=name)
-    stale_data, stale_data_line = parse_choice(entries, "stale_data", STALE_DATA_CHOICES, report)
-    group_hooks = hooks.parse(entries, report)
-    lines = [
-        *(entry.line for _, entry in constraint_entries),
-        title_line,
-        exclusive_line,
-        guard_line,
-        takeover_line,
-        failback_line,
-        stale_data_line,
-        *(policy.line for policy in policies),
-        *(entry.line for entry in prefer),
-        get_line(entries["checks"]) if checks else all_fail_line,
-        get_line(entries["hooks"]) if group_hooks else 0,
-    ]
-    if not any(lines):
-        return None
-    return GroupOptions(
+    options = GroupOptions(
         name,
         line,
-        exclusive,
-        exclusive_line,
-        GuardMode(guard) if guard else None,
-        guard_line,
-        policies,
-        title,
-        title_line,
-        prefer,
-        MANUAL_TAKEOVER if takeover == "manual" else takeover_delay_ns,
-        None if failback is None else failback != "manual",
-        constraint_entries,
-        failback_delay_ns=failback_delay_ns,
-        checks=checks,
-        all_fail=AllFail(all_fail or AllFail.KEEP),
-        hooks=group_hooks,
-        stale_data=StaleData(stale_data or StaleData.CONFIRM),
-        stale_data_line=stale_data_line,
+        title=title,
+        title_line=title_line,
+        prefer=_parse_node_list(entries, "prefer", report),
+        constraint_entries=constraints.parse(entries, report),
+        checks=definitions.parse_group_checks(entries.get("checks")),
+        values=_parse_option_values(entries, report),
+        hooks=hooks.parse(entries, report),
+        policies=tuple(
+            _parse_policy(resource, get_key_line(entries["resources"], resource), policy, definitions, report)
+            for resource, policy in parse_section(entries, "resources", None, report).items()
+        ),
     )
+    _check_all_fail(options, entries.get("checks"), report)
+    return None if options == GroupOptions(name, line) else options
 
 
-def _parse_boolean(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[bool | None, int]:
-    """Return the value of `key` and its line, or (None, 0) if it is omitted or invalid."""
+def _parse_option_values(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[str, OptionValue]:
+    values = {}
+    for key, node in entries.items():
+        if key not in GROUP_OPTIONS:
+            continue
+        value = parse_option_value(GROUP_OPTIONS[key], node.value if isinstance(node, yaml.ScalarNode) else "a list")
+        if isinstance(value, ParseFailure):
+            report_failure(value, key, node, report)
+        else:
+            values[key] = replace(value, line=get_line(node))
+    return values
+
+
+def parse_option_value(option: GroupOption, text: str) -> OptionValue | ParseFailure:
+    """Parse the value of a group option, from hbcore.yaml or from a request."""
+    if option.choices == BOOLEAN:
+        flag = parse_bool(text)
+        if isinstance(flag, ParseFailure):
+            return make_failure("yaml-not-boolean", key=option.key)
+        return OptionValue(str(flag).lower())
+    keyword, _, delay = text.partition(" ")
+    if option.has_delay and keyword == AFTER:
+        ns = parse_duration(delay)
+        return ns if isinstance(ns, ParseFailure) else OptionValue(AFTER, ns)
+    word = match_choice(option.key, text, option.forms)
+    return word if isinstance(word, ParseFailure) else OptionValue(word)
+
+
+def _check_all_fail(options: GroupOptions, checks_node: yaml.Node | None, report: ProblemReport) -> None:
+    """Check that `all_fail` suits the group's health checks."""
+    all_fail = options.get_value("all_fail")
+    if checks_node is None:
+        if all_fail.line:
+            report.warning(all_fail.line, "all-fail-unused", group=options.group)
+        return
+    if not any(check.leader for check in options.checks):
+        return
+    if all_fail.word != AllFail.STOP:
+        report.error(all_fail.line or get_line(checks_node), "leader-check-needs-stop", group=options.group)
+    elif all(check.leader for check in options.checks):
+        report.warning(get_line(checks_node), "leader-check-alone", group=options.group)
+
+
+def _parse_boolean(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> bool | None:
+    """Return the value of `key`, or None if it is omitted or invalid."""
     node = entries.get(key)
     if node is None:
-        return None, 0
+        return None
     value = parse_bool(node.value if isinstance(node, yaml.ScalarNode) else "")
     if isinstance(value, ParseFailure):
         report.error(get_line(node), "yaml-not-boolean", key=key)
-        return None, 0
-    return value, get_line(node)
+        return None
+    return value
 
 
 def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[str, int]:
@@ -349,25 +332,6 @@ def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[
         report.error(get_line(node), "yaml-group-name", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
         return "", 0
     return node.value, get_line(node)
-
-
-def _parse_choice_or_delay(
-    entries: dict[str, yaml.Node], key: str, choices: tuple[str, ...], report: ProblemReport
-) -> tuple[str | None, int, int]:
-    """Parse a setting that is one of `choices` or `after DURATION`.
-
-    Returns its first word, the delay in nanoseconds and its line; (None, 0, 0) if it is omitted or invalid.
-    """
-    node = entries.get(key)
-    keyword, _, delay = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
-    if node is None or keyword != "after":
-        word, line = parse_choice(entries, key, choices, report)
-        return word, 0, line
-    ns = parse_long_time_ns(delay.strip())
-    if isinstance(ns, ParseFailure):
-        report.error(get_line(node), ns.code, option=key, **dict(ns.args))
-        return None, 0, 0
-    return keyword, ns, get_line(node)
 
 
 def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[LocatedWord, ...]:
@@ -383,7 +347,7 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
     for item in node.value:
         name = parse_node_name(item.value if isinstance(item, yaml.ScalarNode) else "a list")
         if isinstance(name, ParseFailure):
-            report.error(get_line(item), name.code, option=key, **dict(name.args))
+            report_failure(name, key, item, report)
         elif name in names:
             report.error(get_line(item), "yaml-key-duplicate", key=name, section=key)
         else:
@@ -409,17 +373,17 @@ def _parse_policy(
     if restarts := entries.get("restarts"):
         count = parse_int(restarts.value if isinstance(restarts, yaml.ScalarNode) else "", 0, MAX_RESTARTS)
         if isinstance(count, ParseFailure):
-            report.error(get_line(restarts), count.code, option="restarts", **dict(count.args))
+            report_failure(count, "restarts", restarts, report)
         else:
             overrides["restarts"] = count
     on_fail, _ = parse_choice(entries, "on_fail", ON_FAIL_CHOICES, report)
     if on_fail:
         overrides["on_fail"] = OnFail(on_fail)
     for key in POLICY_FLAGS:
-        flag, _ = _parse_boolean(entries, key, report)
+        flag = _parse_boolean(entries, key, report)
         if flag is not None:
             overrides[key] = flag
     check = definitions.parse_resource_check(entries.get("check"))
     policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
-    disabled = bool(_parse_boolean(entries, "disabled", report)[0])
+    disabled = bool(_parse_boolean(entries, "disabled", report))
     return PolicyEntry(resource, key_line, policy, check, params.parse(entries, report), disabled)

@@ -15,8 +15,12 @@ from msgspec.structs import replace
 
 from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.config.syntax.values import ParseFailure, parse_long_time_ns
-from hbcore.config.syntax.yaml_tree import get_line, get_text, is_null, parse_mapping, parse_section
+from hbcore.config.syntax.yaml_tree import (
+    get_line,
+    parse_duration_entry,
+    parse_mapping,
+    parse_section,
+)
 from hbcore.model.config import Hook, HookEvent
 
 EVENT_KEYS = tuple(event.value for event in HookEvent)
@@ -47,14 +51,8 @@ def _parse_hook(event: HookEvent, node: yaml.Node, report: ProblemReport) -> Hoo
     if (command := parse_command(options.get("run", node), report)) is None:
         return None
     hook = Hook(event, command)
-    if timeout := options.get("timeout"):
-        ns = parse_long_time_ns("0" if is_null(timeout) else get_text(timeout) or "0")
-        if isinstance(ns, ParseFailure):
-            report.error(get_line(timeout), ns.code, option="timeout", **dict(ns.args))
-        elif ns == 0:
-            report.error(get_line(timeout), "time-zero", option="timeout", example="timeout: 30")
-        else:
-            hook = replace(hook, timeout_ns=ns)
+    if timeout_ns := parse_duration_entry(options, "timeout", report):
+        hook = replace(hook, timeout_ns=timeout_ns)
     if "user" not in options:
         return hook
     user = parse_user(options["user"], report)

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from hbcore.duration import parse_duration_ns
 from hbcore.model.config import MS, SECOND
 from hbcore.model.heartbeat import MAX_NAME
 
@@ -75,7 +76,7 @@ def format_time(ns: int) -> str:
 
 
 def parse_time_ns(word: str) -> int | ParseFailure:
-    """Parse a duration, which may have a fraction, into nanoseconds.
+    """Parse a duration in ha.cf, which may have a fraction, into nanoseconds.
 
     The unit is seconds unless `ms`, `msec`, `us` or `usec` follows the number directly.
     """
@@ -101,18 +102,13 @@ def parse_time_ns(word: str) -> int | ParseFailure:
     return ns
 
 
-def join_time_unit(text: str) -> str:
-    """Remove the space between a number and its unit, as in "4 s"."""
-    return re.sub(r"(?<=[0-9.]) +(?=[A-Za-z]+$)", "", text)
-
-
-def parse_long_time_ns(word: str) -> int | ParseFailure:
-    """Like `parse_time_ns`, but also accept units from seconds to days, as in "5m", and the output of `format_time`."""
-    word = join_time_unit(word)
-    match = _TIME.fullmatch(word.lower())
-    if match is None or match.group(2) not in _CRM_UNITS_S:
-        return parse_time_ns(word)
-    ns = round(float(match.group(1)) * _CRM_UNITS_S[match.group(2)] * 1000) * MS
+def parse_duration(word: str) -> int | ParseFailure:
+    """Parse a duration for hbcore.yaml into nanoseconds. It must be above zero and at most `MAX_TIME_NS`."""
+    ns = parse_duration_ns(word)
+    if ns is None:
+        return make_failure("duration-bad", value=word)
+    if ns == 0:
+        return make_failure("time-zero", example="30s")
     return ns if ns <= MAX_TIME_NS else make_failure("time-too-long", value=word)
 
 

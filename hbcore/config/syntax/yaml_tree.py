@@ -13,7 +13,7 @@ import yaml
 
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.paste_artifacts import is_invalid_utf8
-from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
+from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS, ParseFailure, make_failure, parse_duration
 
 MAX_DEPTH = 20
 # Only YAML treats these as line breaks, so they would shift the reported line numbers.
@@ -107,16 +107,38 @@ def parse_choice(
     node = entries.get(key)
     if node is None:
         return None, 0
-    names = tuple(allowed)
-    word = str(node.value) if isinstance(node, yaml.ScalarNode) else "a list"
-    if word in names:
-        return word, get_line(node)
-    synonym = BOOLEAN_SUGGESTIONS.get(word.lower())
-    suggestion = synonym if synonym in names else (word and find_closest(word, names, 0.0)) or names[0]
-    report.error(
-        get_line(node), "yaml-choice", key=key, value=word or "empty", closest=suggestion, allowed=", ".join(names)
-    )
-    return None, 0
+    word = match_choice(key, str(node.value) if isinstance(node, yaml.ScalarNode) else "a list", tuple(allowed))
+    if isinstance(word, ParseFailure):
+        report_failure(word, key, node, report)
+        return None, 0
+    return word, get_line(node)
+
+
+def match_choice(key: str, word: str, allowed: tuple[str, ...]) -> str | ParseFailure:
+    """Return `word` if it is one of the `allowed` values of `key`, and otherwise a failure that suggests one."""
+    if word in allowed:
+        return word
+    suggestion = BOOLEAN_SUGGESTIONS.get(word.lower())
+    if suggestion not in allowed:
+        suggestion = (word and find_closest(word, allowed, 0.0)) or allowed[0]
+    return make_failure("yaml-choice", key=key, value=word or "empty", closest=suggestion, allowed=", ".join(allowed))
+
+
+def parse_duration_entry(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> int | None:
+    """Return the duration under `key` in nanoseconds, or None if it is missing or reported as invalid."""
+    node = entries.get(key)
+    if node is None:
+        return None
+    ns = parse_duration(get_text(node))
+    if isinstance(ns, ParseFailure):
+        report_failure(ns, key, node, report)
+        return None
+    return ns
+
+
+def report_failure(failure: ParseFailure, key: str, node: yaml.Node, report: ProblemReport) -> None:
+    """Report why `node` is not a valid value of `key`."""
+    report.error(get_line(node), failure.code, **{"option": key, **dict(failure.args)})
 
 
 def parse_mapping(

@@ -55,6 +55,7 @@ from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
+from hbcore.group_options import GROUP_OPTIONS
 from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
@@ -85,7 +86,16 @@ ABILITIES = BackendCapabilities(
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete", "disable"],
     queries=["full-status", "output", "checks", "directors", "history"],
-    options=["prefer", "name", "note", "starts-after", "runs-with", "never-with", "failback", "exclusive", "check"],
+    options=[
+        "prefer",
+        "name",
+        "note",
+        "starts-after",
+        "runs-with",
+        "never-with",
+        "check",
+        *(option.name for option in GROUP_OPTIONS.values()),
+    ],
 )
 
 

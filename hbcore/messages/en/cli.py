@@ -20,7 +20,6 @@ MESSAGES: dict[str, str] = {
     "with the fewest groups)",
     "help-group-set-name": "name of the group, as in `hbctl group move web node2`",
     "help-group-note": "comment to write above the group in haresources",
-    "help-group-auto-exclusive": "let the group's resources determine whether it is exclusive (default for a new one)",
     "help-group-policy": "resource policy in hbcore.yaml, as RESOURCE:KEY=VALUE, such as mysql:stop_timeout=120",
     "help-group-add-resource": "add a resource at the end of the group (a virtual IP goes after the existing virtual "
     "IPs)",
@@ -158,7 +157,7 @@ MESSAGES: dict[str, str] = {
     "usage-socket-or-host": "use --socket or --host, not both",
     "usage-scope": "'{value}' is not a valid scope; did you mean {closest}?",
     "usage-after": "--after must follow an --add",
-    "usage-duration": "{value} is not a duration of up to {days} days: use a number and a unit, such as 30m, 2h or 7d",
+    "usage-duration": "{value} is not a duration of up to {limit}: use a number and a unit, such as 90s, 10m or 1h",
     "usage-standby-duration": "--for requires a scope; standby itself lasts until `hbctl online`",
     # Names and times
     "unknown-node": "Unknown node {value}; closest match: {closest}.",

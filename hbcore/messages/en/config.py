@@ -73,6 +73,7 @@ VALUES = {
     "value-trailing": "{option} {value} is read as {suggestion}: remove the characters after that",
     "number-trailing": "{option} must be an integer, but has {char} in column {column}: use `{line}`",
     "path-bad": "{option} must be an absolute file path, not {value}",
+    "duration-bad": "{option} must be a duration, such as 30, 500ms or 5m, not '{value}'",
     "time-bad": "{value} is not a valid duration: use seconds, such as 2 or 0.5, or milliseconds, such as 500ms",
     "time-unit": "{option} does not accept the unit {unit}: use {suggestion} instead of {value}",
     "time-unit-integer": "{option} does not accept the unit {unit}: use {suggestion} (seconds) or {ms}",
@@ -337,7 +338,7 @@ HARESOURCES = {
     "too-many-groups": "more than {limit} groups: merge related groups into one line",
     "group-exclusivity": "group {group} is {exclusivity}: {reason}",
     "group-exclusivity-assumed": "group {group} is {exclusivity}: {reason}. If a brief overlap is harmless, run "
-    "`hbctl group edit {group} --no-exclusive`",
+    "`hbctl group edit {group} --exclusive false`",
     "weight-known-light": "safe to run on two nodes briefly",
     "weight-unknown-agent": "{source} may be unsafe to run on two nodes, even briefly",
     "weight-drbd": "DRBD resource {source} must be primary on one node only",
@@ -492,7 +493,7 @@ YAML = {
     "a standby: set `has_status: false` for it in hbcore.yaml (`hbctl group add|edit --policy "
     "{resource}:has_status=false`)",
     "filesystem-not-exclusive": "group {group} must be exclusive, because mounting {resource} on two nodes would "
-    "corrupt it: remove `exclusive: false` (`--auto-exclusive` in `hbctl group add|edit`)",
+    "corrupt it: remove `exclusive: false` (`--exclusive ''` in `hbctl group add|edit`)",
     "storage-unprotected": "`{setting}` lets two nodes use {resource} at once: remove it, unless that storage is "
     "read-only or made for several nodes",
     "per-node-after-disk": "{resource} starts after {disk}, but `per_node: true` lets it run on nodes without that "

@@ -25,7 +25,7 @@ MESSAGES: dict[str, str] = {
     "help-fence-target": "the node that the device powers off",
     "help-fence-agent": "the fence agent, such as fence_ipmilan; `man AGENT` lists its parameters",
     "help-fence-params": "the agent's parameters. Write password=- to be prompted for the password, or to read it from "
-    "standard input. action=off leaves a fenced node off, and timeout=SECONDS limits each call (default 60)",
+    "standard input. action=off leaves a fenced node off, and timeout=DURATION limits each call (default 60)",
     "help-fence-password-file": "read the password from the first line of this file on the local machine",
     "help-fence-replace": "replace the node's devices with this one, for example to change a password",
     "help-fence-fallback": "keep the node's devices, and try this one if they fail",

@@ -16,9 +16,26 @@ MESSAGES: dict[str, str] = {
     "too.",
     "example-group-delete": "hbctl group delete web",
     "help-group-full-name": "the group's full name or address, as in `hbctl group list`",
-    "help-group-failback": "whether the group returns when its preferred node recovers: auto, manual, or after a delay "
-    "such as 5m (hbcored only)",
-    "help-group-exclusive": "whether the group must never run on two nodes at once, not even briefly (hbcored only)",
+    # The options in `hbcore.group_options`
+    "group-option-all-fail": "If all nodes fail",
+    "help-group-all-fail": "whether the group keeps running or stops while no node passes its checks",
+    "group-option-failback": "Failback",
+    "help-group-failback": "whether the group returns to its preferred node by itself, which restarts it, or how long "
+    "that node must first be healthy. A new group that has a service or is exclusive gets manual",
+    "group-option-failover": "Failover",
+    "help-group-failover": "when another node starts the group after its node is lost: as soon as that is safe, only "
+    "on command, or after a delay",
+    "group-option-exclusive": "Exclusive",
+    "help-group-exclusive": "whether the group must never run on two nodes at once, as any that writes data. By "
+    "default, its resources decide",
+    "group-option-stale-data": "Stale data",
+    "help-group-stale-data": "whether a DRBD replica that may be stale is promoted only after a confirmation, or "
+    "automatically, which can lose data",
+    "group-option-guard": "Guard",
+    "help-group-guard": "whether the kernel blocks the addresses of a non-exclusive group when its node's lease "
+    "expires. By default, the cluster's setting applies",
+    "group-option-delay": "{option} delay",
+    # Other options of `hbctl group`
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
     "help-group-runs-with": "groups whose node this one follows; it does not start without them",
     "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is "
@@ -107,8 +124,6 @@ MESSAGES: dict[str, str] = {
     "use another group's check",
     "help-health-check-leader": "the check passes only on the leader of a service such as Patroni; needs --all-fail "
     "stop",
-    "help-group-stale-data": "promote a possibly stale DRBD replica only after a confirmation (default), or allow it",
-    "help-health-check-all-fail": "if no node passes, keep the group running (default) or stop it",
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",

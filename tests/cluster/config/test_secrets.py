@@ -72,7 +72,16 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
             write_secret(cluster.directory(node, "config") / "secrets/initial", b"CANARYinitial\n")
         cluster.start()
         until(lambda: _list_contacts(cluster) == {"two-way"}, 60)
-        options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor_interval=1")
+        options = (
+            "--name",
+            "vault",
+            "--prefer",
+            SERVER1,
+            "--exclusive",
+            "false",
+            "--policy",
+            "vault:monitor_interval=1",
+        )
         added = _edit_group(cluster, PASSWORD, "add", f"{VIP}/24", VAULT, *options)
         assert added.code == 0 and "CANARY" not in added.out + added.err, added
         until(lambda: _runs_on_preferred_node(cluster), 60)  # it may first start on a node that has reloaded earlier
@@ -108,7 +117,7 @@ def _list_calls(c: Cluster, node: str) -> list[str]:
 
 @pytest.mark.slow
 def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
-    added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--no-exclusive")
+    added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--exclusive", "false")
     assert added.code == 1 and "-p****: denied" in added.err, added
     outputs = {"group add": added.out + added.err}
     commands = ("status --json", "events --json", "report", "output leaky", "output vault", "metrics")

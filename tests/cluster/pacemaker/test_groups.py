@@ -119,7 +119,7 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
         ((IP, "ocf:heartbeat:Dumy"), "did you mean ocf:heartbeat:Dummy?"),
         ((IP, f"{DUMMY}::stat=/run/x"), "did you mean state?"),
         ((IP, "--starts-after", "websit3"), "closest match: website"),
-        ((IP, "--no-exclusive"), "--no-exclusive"),
+        ((IP, "--exclusive", "false"), "--exclusive"),
     ):
         result = c.hbctl("node1", "group", "add", *args, "--yes")
         assert result.code == 1 and message in result.out + result.err, result

@@ -258,7 +258,7 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
         hbctl(c, "node1", "group", "stop", VIP, "--wait")
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "proxy")
         hbctl(c, "node1", "group", "start", VIP, "--wait")
-        hbctl(c, "node1", "group", "add", f"{SECOND_VIP}/24", "proxy", "--prefer", "node1", "--no-exclusive")
+        hbctl(c, "node1", "group", "add", f"{SECOND_VIP}/24", "proxy", "--prefer", "node1", "--exclusive", "false")
         c.wait_serving("node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)

@@ -67,7 +67,7 @@ def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_
         assert (c.hbctl("node2", "health").code, group_status(c, "node2")["state"]) == (1, "maintenance")
         assert VIP not in shell(c, "nft list ruleset")
         files = shell(c, "cat /etc/ha.d/haresources /etc/ha.d/hbcore.yaml")
-        for change in (("--drop", "site"), ("--exclusive",)):
+        for change in (("--drop", "site"), ("--exclusive", "true")):
             edit = c.hbctl("node1", "group", "edit", VIP, *change, "--yes", "--json")
             assert edit.code == 1 and "group-in-maintenance" in edit.out + edit.err, edit
         assert shell(c, "cat /etc/ha.d/haresources /etc/ha.d/hbcore.yaml") == files

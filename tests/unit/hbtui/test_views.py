@@ -101,18 +101,6 @@ def test_latency_is_formatted_in_at_most_eight_characters(ms: float | None, text
     assert formatting.format_latency(ms) == text and len(text) <= 8
 
 
-def test_duration_text_is_parsed_to_milliseconds() -> None:
-    assert [formatting.parse_duration_ms(t) for t in ("500 ms", "12 s", "0.5s", "2", "on", "-1 s", "1e9")] == [
-        500.0,
-        12_000.0,
-        500.0,
-        2000.0,
-        None,
-        None,
-        None,
-    ]
-
-
 def test_node_names_are_shortened_only_if_they_stay_distinct() -> None:
     assert formatting.build_short_names([NODE1, NODE2]) == {NODE1: "node1", NODE2: "node2"}
     assert formatting.build_short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}

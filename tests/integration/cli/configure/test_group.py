@@ -49,7 +49,7 @@ def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
         return [item["code"] for item in findings if item["severity"] == "note"]
 
     assert change("group", "add", "192.168.100.110", "--name", "shop") == []
-    assert "group-exclusivity" in change("group", "edit", "shop", "--exclusive")
+    assert "group-exclusivity" in change("group", "edit", "shop", "--exclusive", "true")
     assert change("group", "edit", "shop", "--name", "store") == []
     assert change("config", "set", "deadtime", "4s") == ["unfenced-delay"]  # which depends on it
 
@@ -91,7 +91,7 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
         "--policy",
         "mysql:stop_timeout=300",
     )
-    hbctl_ok(place, "group", "edit", "shop", *edits, "--prefer", "node1", "--exclusive")
+    hbctl_ok(place, "group", "edit", "shop", *edits, "--prefer", "node1", "--exclusive", "true")
     assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in read_files(place)["haresources"]
     assert "{start_timeout: 120, stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"]
     hbctl_ok(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
@@ -300,11 +300,11 @@ def test_invalid_resource_is_rejected_without_a_traceback(place: Path, word: str
     ("words", "automatic"),
     [
         ([], True),
-        (["--exclusive"], False),
+        (["--exclusive", "true"], False),
         (["httpd"], False),
         (["httpd", "--failback", "auto"], True),
-        (["ledger", "--auto-exclusive"], False),
-        (["ledger", "--no-exclusive"], False),
+        (["ledger", "--exclusive", ""], False),
+        (["ledger", "--exclusive", "false"], False),
     ],
 )
 def test_new_group_with_a_service_gets_manual_failback(place: Path, words: list[str], automatic: bool) -> None:
@@ -347,4 +347,4 @@ def test_group_with_a_disk_cannot_be_made_non_exclusive_and_check_does_not_sugge
     directory = write_config(tmp_path / "ha.d", BASE)
     hbctl_ok(directory, "group", "add", *SHOP[:2], "--name", "shop")
     assert "group-exclusivity-assumed" not in [problem.code for problem in run_preflight(directory).problems]
-    assert_refused(directory, "filesystem-not-exclusive", "group", "edit", "shop", "--no-exclusive")
+    assert_refused(directory, "filesystem-not-exclusive", "group", "edit", "shop", "--exclusive", "false")

@@ -57,7 +57,8 @@ def read_files(place: Path) -> tuple[str, str]:
 
 
 def test_group_commands_can_be_repeated(place: Path) -> None:
-    change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --failback 5m --runs-with web")
+    change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --runs-with web")
+    change(place, "group edit db --failback 'after 5m'")
     group = load_group(place, 2)
     assert (group.failback_delay_ns, group.runs_with) == (300 * SECOND, (WEB,))
     change(
@@ -133,7 +134,7 @@ def test_group_and_its_checks_are_one_change(place: Path) -> None:
     assert ([item.name for item in group.checks], group.all_fail) == (["up"], AllFail.STOP)
     described = read_group_definition(AdminContext(config_dir=place), "db")
     assert (described.members[1].policy, described.members[1].check["fall"]) == ({"stop_timeout": "99"}, "4")
-    assert (described.checks, described.all_fail) == ({"up": {"link": "lo"}}, "stop")
+    assert (described.checks, described.options["all_fail"]) == ({"up": {"link": "lo"}}, "stop")
     assert hbctl(place, "group edit db --check up port=1")[1]["error"]["code"] == "group-bad-check"
     change(place, "group edit db --resource-check named '' --check up ''")
     group = load_group(place, 2)
@@ -236,7 +237,7 @@ def test_removing_a_misspelled_name_says_what_exists(place: Path) -> None:
         ("group add 192.168.100.101/24/eth0 named --prefer node1", "group-exists"),
         ("group edit web --note caf\udce9", "draft-invalid"),
         ("resource add web httpd --restarts 1", "resource-exists"),
-        ("resource set httpd --stop-timeout soon", "time-bad"),
+        ("resource set httpd --stop-timeout soon", "duration-bad"),
         ("resource set httpd password=hunter2", "password-in-arguments"),
         (f"resource set {WEB} nic=eth1", "resource-no-params"),
         ("resource check httpd --interval 5", "check-no-target"),

@@ -6,7 +6,7 @@ import pytest
 
 from hbcore.admin.change.file_change import apply_settings, list_setting_changes
 from hbcore.config.edit.settings_edit import SettingsEditor
-from hbcore.config.syntax.values import format_time, parse_long_time_ns
+from hbcore.config.syntax.values import format_time, parse_duration
 
 HA_CF, YAML = "node node1\nnode node2\nbcast eth0\n", "schema: 1\nprofile: vm\n"
 FILES = {"ha.cf": HA_CF.encode(), "haresources": b"", "hbcore.yaml": YAML.encode()}
@@ -14,7 +14,7 @@ FILES = {"ha.cf": HA_CF.encode(), "haresources": b"", "hbcore.yaml": YAML.encode
 
 @pytest.mark.parametrize("ms", [250, 1500, 4000, 6050])
 def test_displayed_duration_is_accepted(ms: int) -> None:
-    assert parse_long_time_ns(format_time(ms * 1_000_000)) == ms * 1_000_000
+    assert parse_duration(format_time(ms * 1_000_000)) == ms * 1_000_000
 
 
 def test_change_of_the_deadtime_lists_its_side_effects() -> None:

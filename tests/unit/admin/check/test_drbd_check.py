@@ -73,7 +73,7 @@ def test_failback_is_manual_unless_requested(tmp_path: Path, ha_cf: str, yaml: s
 
 
 def test_stale_data_survives_an_edit_that_changes_the_id_of_the_group(tmp_path: Path) -> None:
-    files = group_edit.edit(group_edit.GroupFiles(GROUP), 0, group_edit.GroupEdit(stale_data="allow"))
+    files = group_edit.edit(group_edit.GroupFiles(GROUP), 0, group_edit.GroupEdit(options={"stale_data": "allow"}))
     files = group_edit.edit(files, 0, group_edit.GroupEdit(added=[(-1, "10.0.0.5")]))
     (group,) = load(write(tmp_path, files.haresources, yaml=files.yaml.replace("schema: 1", ""))).groups
     assert (group.name, group.stale_data) == ("10.0.0.5", StaleData.ALLOW)

@@ -168,7 +168,7 @@ def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
     assert resources_with_policies(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named::x": set()}
     assert "{stop_timeout: 120}   # slow" in two.yaml and "# it is quick" in two.yaml
     assert edit(two, 0, GroupEdit(removed=[2])) == first
-    third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(exclusive=True))
+    third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(options={"exclusive": "true"}))
     assert resources_with_policies(third) == {"10.0.0.1": {"Filesystem", "httpd"}, "named::x": set(), "named::y": set()}
     moved = edit(first, 0, GroupEdit(replaced={0: "10.0.0.9"}))
     assert resources_with_policies(moved) == {"10.0.0.9": {"Filesystem", "httpd"}, "named::x": set()}
@@ -198,19 +198,23 @@ def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
 def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml: str) -> None:
     before = GroupFiles("n 10.0.0.1 mysql\nn 10.0.0.2 httpd\n", yaml)
     policies = {1: {"start_timeout": "120", "stop_timeout": "90"}}
-    after = edit(before, 0, GroupEdit(exclusive=False, policies=policies))
+    after = edit(before, 0, GroupEdit(options={"exclusive": "false"}, policies=policies))
     by_group = resources_with_policies(after)
     assert by_group.pop("10.0.0.1") == {"mysql"} and by_group == (resources_with_policies(before) if yaml else {})
     assert diff_lines(yaml, after.yaml)[0] <= {
         number for number, line in enumerate(yaml.split("\n")) if "{" in line or "~" in line or not line
     }
     updated = edit(
-        after, 0, GroupEdit(exclusive="auto", policies={1: {"start_timeout": "121", "monitor_interval": "never"}})
+        after,
+        0,
+        GroupEdit(options={"exclusive": ""}, policies={1: {"start_timeout": "121", "monitor_interval": "never"}}),
     )
     assert "start_timeout: 121, stop_timeout: 90, monitor_interval: never" in updated.yaml
     assert (
         next(
-            settings.exclusive for settings in hbcore_yaml.parse(updated.yaml)[0].groups if settings.group == "10.0.0.1"
+            settings.values.get("exclusive")
+            for settings in hbcore_yaml.parse(updated.yaml)[0].groups
+            if settings.group == "10.0.0.1"
         )
         is None
     )

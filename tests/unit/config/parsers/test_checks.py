@@ -68,7 +68,7 @@ def test_resource_refers_to_a_named_check() -> None:
         ("{link: lo, user: nobody}", "check-user-unused"),
         ("{run: pidof x, user: a b}", "run-user-bad"),
         ("{link: lo, interval: 10ms}", "check-time-short"),
-        ("{link: lo, timeout: soon}", "time-bad"),
+        ("{link: lo, timeout: soon}", "duration-bad"),
         ("{link: lo, fall: 0}", "number-range"),
     ],
 )

@@ -49,7 +49,7 @@ def test_hook_is_a_command_a_mapping_or_a_list() -> None:
         ("{active: a 'b}", "run-quotes"),
         ("{active: a | b}", "run-no-shell"),
         ("{active: {run: a, timeout: 0}}", "time-zero"),
-        ("{active: {run: a, timeout: soon}}", "time-bad"),
+        ("{active: {run: a, timeout: soon}}", "duration-bad"),
         ("{active: {run: a, user: a b}}", "run-user-bad"),
         ("{active: [a, a, a, a, a, a, a, a, a]}", "too-many-hooks"),
     ],

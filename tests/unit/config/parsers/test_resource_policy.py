@@ -58,9 +58,9 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
     ("care", "words"),
     [
         ("{monitor_interval: 100ms}", "more than once per second"),
-        ("{monitor_interval: 2m}", "use 120"),
+        ("{monitor_interval: 2d}", "one day"),
         ("{monitor_interval: 0}", "monitor"),
-        ("{start: }", "start"),
+        ("{start_timeout: }", "duration"),
         ("{stop_timeout: soon}", "soon"),
         ("{restarts: -1}", "restarts"),
         ("{restarts: many}", "many"),

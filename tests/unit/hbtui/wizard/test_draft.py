@@ -31,8 +31,7 @@ CONFIG = GroupConfigInfo(
         ResourceConfigInfo(name="Filesystem"),
         ResourceConfigInfo(name="httpd", policy={"stop_timeout": "99"}, check={"tcp": "127.0.0.1:80", "fall": "3"}),
     ],
-    failback="after 5m",
-    exclusive=True,
+    options={"failback": "after 5m", "exclusive": "true"},
     checks={"uplink": {"link": "eth1"}},
 )
 
@@ -108,7 +107,7 @@ def test_patroni_template_matches_the_command_in_the_guide() -> None:
     (argv,) = (argv for argv in iter_command_lines((ROOT / "docs/guide/patroni.md").read_text()) if "--check" in argv)
     checks = [(argv[index + 1], argv[index + 2]) for index, word in enumerate(argv) if word == "--check"]
     settings = start("pg").build_request().settings
-    assert (settings.all_fail, sorted(settings.check)) == ("stop", sorted(checks))
+    assert (settings.options["all_fail"], sorted(settings.check)) == ("stop", sorted(checks))
 
 
 def test_another_template_keeps_what_was_entered_but_not_the_old_defaults() -> None:
@@ -141,8 +140,7 @@ def test_edit_request_contains_only_the_changes() -> None:
     }
     draft.options |= {"failback-delay": "1m", "exclusive": "", "check0.kind": "", "runs-with": "a, b"}
     assert draft.build_request().settings == GroupSettings(
-        failback="after 1m",
-        auto_exclusive=True,
+        options={"failback": "after 1m", "exclusive": ""},
         runs_with=["a", "b"],
         policy=["httpd:stop_timeout="],
         resource_check=[("httpd", "http=http://a/")],
