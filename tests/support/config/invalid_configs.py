@@ -1,7 +1,7 @@
 """Common configuration mistakes, and the error that each must produce.
 
-Both `hbctl check` and hbcored are tested against this table. Each case changes one file of `BASE`, which must itself be
-valid, and expects exactly one error, on a given line and with a given text in its message.
+Both `hbctl config check` and hbcored are tested against this table. Each case changes one file of `BASE`, which must
+itself be valid, and expects exactly one error, on a given line and with a given text in its message.
 """
 
 from __future__ import annotations
@@ -405,10 +405,10 @@ HBCORE_YAML = [
          "a profile beside other times"),
     _append("hbcore.yaml", "timing: {keepalive: 100ms}", "ha.cf:2", "a time in two files"),
     _append("hbcore.yaml", "timing: {deadping: 150ms}", "201ms", "deadping in yaml under twice keepalive"),
-    _append("hbcore.yaml", "timing: {deadping: 2s}", "2000ms", "seconds with a unit in yaml"),
-    _append("hbcore.yaml", "timing:\n  deadping: soon", "not a valid duration", "a time in letters in yaml", at_line=4),
-    _append("hbcore.yaml", "timing: {deadping: 0}", "deadping: 500ms", "no deadping at all"),
-    _append("hbcore.yaml", "timing: {deadping: }", "requires a value", "a time without a value in yaml"),
+    _append("hbcore.yaml", "timing: {deadping: 2x}", "must be a duration", "an unknown unit in yaml"),
+    _append("hbcore.yaml", "timing:\n  deadping: soon", "must be a duration", "a time in letters in yaml", at_line=4),
+    _append("hbcore.yaml", "timing: {deadping: 0}", "cannot be 0", "no deadping at all"),
+    _append("hbcore.yaml", "timing: {deadping: }", "must be a duration", "a time without a value in yaml"),
     _append("hbcore.yaml", "timing: {deadtme: 1}", "deadtime", "a misspelt time"),
     _append("hbcore.yaml", "timing: fast", "key: value", "a profile for timing"),
     # the guard

@@ -176,7 +176,7 @@ def test_rebased_draft_keeps_the_edits_of_both_sides() -> None:
         resources=["10.0.0.5", "10.0.0.6", "Filesystem::/dev/sdb1::/data::ext4", "httpd"],
         members=[CONFIG.members[0], ResourceConfigInfo(name="10.0.0.6"), *CONFIG.members[1:]],
         checks={"other": {"tcp": "127.0.0.1:1"}, **CONFIG.checks},
-        failback="manual",
+        options=CONFIG.options | {"failback": "manual"},
     )
     assert draft.rebase(newer).build_request() == EditGroup(
         group="web",
