@@ -11,7 +11,7 @@ import asyncio
 import dataclasses
 import time
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ from hbcore.api.schema.agents import (
     OperationOutput,
     OutputParams,
 )
-from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message
+from hbcore.api.schema.base import ActorInfo, ApiStruct, EmptyPayload, Message, Operation
 from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment, RecoveryEventParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
@@ -152,23 +152,22 @@ class DaemonBackend:
 
     def _get_local_output(self, params: OutputParams) -> list[OperationOutput]:
         outputs = self._outputs.find(params.group, params.resource, params.operation or "")
-        fields = [
-            {
-                "group": output.group,
-                "resource": output.resource,
-                "operation": output.operation,
-                "event": output.event,
-                "outcome": output.outcome.value,
-                "exit_code": output.exit_code,
-                "detail": output.detail,
-                "at": output.finished_s,
-                "duration_ms": output.duration_ns / 1e6,
-                "lines": list(_split_lines(output.text)),
-                "node": self._engine.state.node_name,
-            }
+        return [
+            OperationOutput(
+                group=output.group,
+                resource=output.resource,
+                operation=cast(Operation, output.operation),
+                event=output.event,
+                outcome=output.outcome.value,
+                exit_code=output.exit_code,
+                detail=output.detail,
+                at=output.finished_s,
+                duration_ms=output.duration_ns / 1e6,
+                lines=list(_split_lines(output.text)),
+                node=self._engine.state.node_name,
+            )
             for output in outputs
         ]
-        return msgspec.convert(fields, list[OperationOutput])
 
     async def get_journal(self, params: JournalParams) -> JournalExcerpt:
         state = self._engine.state
@@ -448,16 +447,17 @@ class DaemonBackend:
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
                 message = make_message(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
-            fields = {
-                "kind": step.kind,
-                "subject": step.subject,
-                "group": step.group,
-                "node": step.node or None,
-                "to": step.to or None,
-                "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
-                "message": message,
-            }
-            effects.append(msgspec.convert(fields, PlannedEffect))
+            effects.append(
+                PlannedEffect(
+                    kind=step.kind,
+                    subject=step.subject,
+                    group=step.group,
+                    node=step.node or None,
+                    to=step.to or None,
+                    outage_ms=step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
+                    message=message,
+                )
+            )
         if all(effect.kind != "move" for effect in effects):
             return effects
         return add_measured_downtime(
