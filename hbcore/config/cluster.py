@@ -30,6 +30,7 @@ from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
 from hbcore.model.config import (
+    MANUAL_TAKEOVER,
     AllFail,
     AppliedDefault,
     ClusterConfig,
@@ -103,51 +104,20 @@ def build_draft(
     nodes = tuple(n.word for n in parsed.ha_cf.nodes)
     _check_local_node(parsed, node, ha_report)
     nodes_valid = members.check_node_count(parsed.ha_cf.nodes, ha_report, has_errors=parsed.ha_cf_failed)
-    witnesses = members.resolve_witnesses(parsed.yaml.witnesses, nodes, yaml_report) if nodes_valid else ()
-    if nodes_valid:
-        members.check_voting(parsed.ha_cf.nodes, witnesses, parsed.ha_cf.links, len(parsed.groups), ha_report)
-    for device in parsed.yaml.fencing:
-        if nodes_valid and device.node not in nodes:
-            members.report_unknown_node(device.node, nodes, device.location.line, yaml_report)
+    witnesses = _check_members(parsed, nodes, ha_report, yaml_report) if nodes_valid else ()
     if len(nodes) == members.MIN_NODES and parsed.yaml.majority_line:
         yaml_report.warning(parsed.yaml.majority_line, "majority-of-two", nodes=" and ".join(nodes))
     _check_ping_nodes(parsed.ha_cf, ha_report)
-    timers, defaults = timing.resolve(
-        timing.TimingSource(parsed.ha_cf.times, ha_report),
-        timing.TimingSource(parsed.yaml.times, yaml_report),
-        parsed.yaml.profile,
-        parsed.yaml.profile_line,
-        *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
-    )
-    if parsed.ha_cf.auto_failback is None:
-        defaults = (*defaults, AppliedDefault("auto_failback", "on", "legacy", parsed.yaml.profile or "standard"))
-    # An incomplete node list would cause a follow-up error for every group.
-    if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
-        _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
-        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], resources_report)
-    _check_addresses(parsed, resources_report)
-    check_source_addresses(parsed.groups, resources_report)
-    _check_name_collisions(parsed.groups, resources_report)
-    if not parsed.groups and not parsed.haresources_failed:
-        resources_report.warning(0, "no-group")
+    timers, defaults = _resolve_defaults(parsed, ha_report, yaml_report)
+
+    _check_group_lines(parsed, nodes, witnesses, resources_report)
     options = _index_group_options(parsed, yaml_report)
-    preferences = [
-        members.build_preference_order(
-            g.node, options[g.name].prefer if nodes_valid and g.name in options else (), nodes, witnesses, yaml_report
-        )
-        for g in parsed.groups
-    ]
-    groups = tuple(
-        _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
-        for g, prefer in zip(parsed.groups, preferences, strict=True)
-    )
-    groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
-    _check_block_devices(parsed.groups, {group.name: group.display_name for group in groups}, resources_report)
-    _check_shared_services(parsed.groups, groups, resources_report)
-    groups = _apply_guard_modes(groups, parsed, options, yaml_report)
-    groups = apply_constraints(
-        groups, {name: group_options.constraint_entries for name, group_options in options.items()}, yaml_report
-    )
+    preferences = []
+    for line in parsed.groups:
+        prefer = options[line.name].prefer if nodes_valid and line.name in options else ()
+        preferences.append(members.build_preference_order(line.node, prefer, nodes, witnesses, yaml_report))
+    groups = _build_groups(parsed, preferences, options, resources_report, yaml_report, file_names)
+
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_errors:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
@@ -181,6 +151,70 @@ def build_draft(
     return config, problems
 
 
+def _check_members(
+    parsed: ParsedFiles, nodes: tuple[str, ...], ha_report: ProblemReport, yaml_report: ProblemReport
+) -> tuple[str, ...]:
+    """Check the witnesses, the voting and the fenced nodes against a valid node list. Return the witnesses."""
+    witnesses = members.resolve_witnesses(parsed.yaml.witnesses, nodes, yaml_report)
+    members.check_voting(parsed.ha_cf.nodes, witnesses, parsed.ha_cf.links, len(parsed.groups), ha_report)
+    for device in parsed.yaml.fencing:
+        if device.node not in nodes:
+            members.report_unknown_node(device.node, nodes, device.location.line, yaml_report)
+    return witnesses
+
+
+def _resolve_defaults(
+    parsed: ParsedFiles, ha_report: ProblemReport, yaml_report: ProblemReport
+) -> tuple[Timing, tuple[AppliedDefault, ...]]:
+    """Return the timers, and the settings for which a default was used."""
+    timers, defaults = timing.resolve(
+        timing.TimingSource(parsed.ha_cf.times, ha_report),
+        timing.TimingSource(parsed.yaml.times, yaml_report),
+        parsed.yaml.profile,
+        parsed.yaml.profile_line,
+        *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
+    )
+    if parsed.ha_cf.auto_failback is None:
+        defaults = (*defaults, AppliedDefault("auto_failback", "on", "legacy", parsed.yaml.profile or "standard"))
+    return timers, defaults
+
+
+def _check_group_lines(
+    parsed: ParsedFiles, nodes: tuple[str, ...], witnesses: tuple[str, ...], report: ProblemReport
+) -> None:
+    """Check the nodes, addresses and names in haresources."""
+    # An incomplete node list would cause a follow-up error for every group.
+    if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
+        _check_group_nodes(parsed.groups, nodes, witnesses, report)
+        _check_drbd_nodes(parsed.groups, [node for node in nodes if node not in witnesses], report)
+    _check_addresses(parsed, report)
+    check_source_addresses(parsed.groups, report)
+    _check_name_collisions(parsed.groups, report)
+    if not parsed.groups and not parsed.haresources_failed:
+        report.warning(0, "no-group")
+
+
+def _build_groups(
+    parsed: ParsedFiles,
+    preferences: Sequence[tuple[str, ...]],
+    options: dict[str, GroupOptions],
+    resources_report: ProblemReport,
+    yaml_report: ProblemReport,
+    file_names: tuple[str, str, str],
+) -> tuple[GroupDef, ...]:
+    """Combine each line of haresources with its node order and options, and check the groups against each other."""
+    groups = tuple(
+        _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
+        for g, prefer in zip(parsed.groups, preferences, strict=True)
+    )
+    groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
+    _check_block_devices(parsed.groups, {group.name: group.display_name for group in groups}, resources_report)
+    _check_shared_services(parsed.groups, groups, resources_report)
+    groups = _apply_guard_modes(groups, parsed, options, yaml_report)
+    constraints = {name: group_options.constraint_entries for name, group_options in options.items()}
+    return apply_constraints(groups, constraints, yaml_report)
+
+
 def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:
     """Add the `params` in hbcore.yaml to the resources from haresources, before anything reads their arguments.
 
@@ -212,13 +246,18 @@ def _build_group(
     file_names: tuple[str, str, str],
     report: ProblemReport,
 ) -> GroupDef:
+    options = options or GroupOptions(group.name)
     exclusive, reason, source = exclusivity.classify_group(group.resources)
-    if options is not None and options.exclusive is not None:
-        if not options.exclusive:
+    if declared := options.values.get("exclusive"):
+        exclusive = declared.word == "true"
+        reason = "weight-tagged"
+        source = f"{file_names[2]}:{declared.line}"
+        if not exclusive:
             _check_non_exclusive(group, options, report)
-        exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
-    resources = group.resources if options is None else _apply_policies(group, options, report)
-    enabled_count = len(resources) if options is None else _count_enabled(resources, options, report)
+    resources = _apply_policies(group, options, report)
+    enabled_count = _count_enabled(resources, options, report)
+    failover = options.get_value("failover")
+    failback = options.get_value("failback")
     return GroupDef(
         group.name,
         prefer,
@@ -227,37 +266,39 @@ def _build_group(
         reason,
         source,
         SourceLocation(file_names[1], group.line),
-        title=options.title if options else "",
-        hooks=options.hooks if options else (),
-        takeover_delay_ns=options.takeover_delay_ns if options else 0,
-        failback=options.failback if options else None,
-        failback_delay_ns=options.failback_delay_ns if options else 0,
-        checks=options.checks if options else (),
-        all_fail=options.all_fail if options else AllFail.KEEP,
+        title=options.title,
+        hooks=options.hooks,
+        takeover_delay_ns=MANUAL_TAKEOVER if failover.word == "manual" else failover.delay_ns,
+        failback=failback.word != "manual" if failback.word else None,
+        failback_delay_ns=failback.delay_ns,
+        checks=options.checks,
+        all_fail=AllFail(options.get_value("all_fail").word),
         disabled=resources[enabled_count:],
-        stale_data=options.stale_data if options else StaleData.CONFIRM,
+        stale_data=StaleData(options.get_value("stale_data").word),
     )
 
 
 def _check_non_exclusive(group: GroupLine, options: GroupOptions, report: ProblemReport) -> None:
     """Reject `exclusive: false` for a writable local file system, and warn about storage that may contain one."""
     name = options.title or group.name
+    line = options.values["exclusive"].line
     if any(resource.drbd_resource for resource in group.resources):  # `_apply_drbd_rules` rejects it
         return
     if mount := next(filter(is_writable_local_mount, group.resources), None):
-        report.error(options.exclusive_line, "filesystem-not-exclusive", group=name, resource=mount.name)
+        report.error(line, "filesystem-not-exclusive", group=name, resource=mount.name)
     elif storage := next(filter(is_opaque_storage, group.resources), None):
-        report.warning(options.exclusive_line, "storage-unprotected", resource=storage.name, setting="exclusive: false")
+        report.warning(line, "storage-unprotected", resource=storage.name, setting="exclusive: false")
 
 
 def _apply_drbd_rules(group: GroupDef, options: GroupOptions | None, ha_cf: HaCf, report: ProblemReport) -> GroupDef:
     """Check the settings that depend on whether a group has DRBD, and give a DRBD group manual failback by default."""
+    values = options.values if options else {}
     if not any(resource.drbd_resource for resource in (*group.resources, *group.disabled)):
-        if options is not None and options.stale_data_line:
-            report.error(options.stale_data_line, "stale-data-no-drbd", group=group.display_name)
+        if "stale_data" in values:
+            report.error(values["stale_data"].line, "stale-data-no-drbd", group=group.display_name)
         return group
-    if options is not None and options.exclusive is False:
-        report.error(options.exclusive_line, "drbddisk-not-exclusive", group=group.display_name)
+    if "exclusive" in values and not group.exclusive:
+        report.error(values["exclusive"].line, "drbddisk-not-exclusive", group=group.display_name)
     return replace(group, failback=False) if group.failback is None and ha_cf.auto_failback is None else group
 
 
@@ -516,12 +557,12 @@ def _apply_guard_modes(
         report.error(parsed.yaml.guard_line, "guard-no-vips")
     result = []
     for group in groups:
-        options = options_by_group.get(group.name)
-        mode = options.guard if options is not None and options.guard is not None else default_mode
+        own = options_by_group.get(group.name, GroupOptions(group.name)).get_value("guard")
+        mode = GuardMode(own.word or default_mode)
         if mode is GuardMode.REQUIRED and not group.can_be_gated:
-            if options is not None and options.guard is mode:
+            if own.line:
                 report.error(
-                    options.guard_line,
+                    own.line,
                     "guard-exclusive-group" if group.exclusive else "guard-no-address",
                     group=group.name,
                 )

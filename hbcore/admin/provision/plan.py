@@ -14,8 +14,9 @@ from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
+from hbcore.api.analysis.alarms import get_alarm_kind
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.requests.adoption import ReleaseServices
+from hbcore.api.requests.adoption import AdoptServices
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.requests.host import InstallService, StartDaemon
@@ -31,8 +32,6 @@ from hbcore.model.keys import TUNNEL_FILES
 from hbcore.tunnel import credentials
 
 CONTACT_TIMEOUT_S = 10.0
-# A node that has just joined may not have reached all other nodes yet, nor fetched the committed version.
-JOINING_ALARMS = ("peer-alarm-contact", "alarm-config-outdated")
 POLL_INTERVAL_S = 0.25
 WAIT_TIMEOUT_S = 120.0
 
@@ -95,9 +94,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     def stopped_units(self) -> list[str]:
         """The running services that the plan stops."""
         requests = (step.request for step in self.steps)
-        return sorted(
-            {ref.name for request in requests if isinstance(request, ReleaseServices) for ref in request.stop}
-        )
+        return sorted({ref.name for request in requests if isinstance(request, AdoptServices) for ref in request.stop})
 
     def run_steps(self, on_step: Callable[[int], object], on_progress: ProgressCallback, reason: str = "") -> None:
         """Run the steps in order, calling `on_step` with the index of each first. Raises ControlError if one fails."""
@@ -196,10 +193,10 @@ def list_service_findings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
             yield DoctorFinding(node, severity, finding.code, "", text=finding.text)
 
 
-def plan_release(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:
+def plan_adopt_services(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:
     """Yield the step that leaves the host's services to the cluster, if necessary."""
-    if request := services.releases.get(host.node):
-        yield ProvisionStep(host.node, host.channel, request, "", adoption.describe_release(request))
+    if request := services.requests.get(host.node):
+        yield ProvisionStep(host.node, host.channel, request, "", adoption.describe_steps(request))
 
 
 def plan_start(host: Host) -> Iterator[ProvisionStep]:
@@ -244,11 +241,12 @@ def list_absent(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
 
 
 def collect_node_problems(host: Host, nodes: Sequence[str]) -> list[Message]:
-    """Return the alarms of `nodes`, as `host` sees them, after waiting a moment for the `JOINING_ALARMS` to end."""
+    """Return the alarms of `nodes`, as `host` sees them, after waiting a moment for those of a join to end."""
     deadline = time.monotonic() + CONTACT_TIMEOUT_S
     while True:
         problems = list(_list_alarms(read_status(host), nodes))
-        if time.monotonic() > deadline or all(problem.code not in JOINING_ALARMS for problem in problems):
+        is_joining = any(get_alarm_kind(problem.code).is_part_of_join for problem in problems)
+        if not is_joining or time.monotonic() > deadline:
             return problems
         time.sleep(POLL_INTERVAL_S)
 

@@ -18,12 +18,12 @@ BUSY_FACTOR = 2  # allowance for a busy host
 REASON = "the switch is dead"
 
 
-def partition(c: Cluster) -> float:
-    """Drop all frames between the two nodes, but no other traffic. Return the time at which the partition began."""
+def partition(c: Cluster, match: str = "") -> float:
+    """Drop the frames between the two nodes that satisfy the nft `match`. Return the time at which that began."""
     macs = {node: c.run(node, "cat", "/sys/class/net/eth0/address").out.strip() for node in HOST}
     cut_at = 0.0
     for node, other in (("node1", "node2"), ("node2", "node1")):
-        chain = f'type filter hook ingress device "eth0" priority -500\nether saddr {macs[other]} drop\n'
+        chain = f'type filter hook ingress device "eth0" priority -500\nether saddr {macs[other]} {match} drop\n'
         cut_at = time.monotonic()
         assert c.run(node, "nft", "-f", "-", stdin=f"table netdev wall {{\nchain w {{\n{chain}}}\n}}\n").code == 0
     return cut_at
@@ -71,7 +71,19 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         assert c.hbctl("node1", "alert", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
-        assert once.code == 2 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
+        assert once.code == 1 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
+        assert "DEGRADED" in once.out and "DEGRADED" in c.hbctl("node1", "status").out
         assert alarms(c, "node1"), "an acknowledged alarm must remain active"
         c.heal()
         tmux.hides("██")
+
+
+@pytest.mark.slow
+def test_status_and_metrics_are_critical_once_both_sides_run_the_group() -> None:
+    with Cluster() as c:
+        c.start()
+        reset_cluster(c)
+        c.cut_heartbeats()
+        partition(c, "ether type arp")  # node2 finds the address unused, and the tunnel stays up
+        until(lambda: "CRITICAL" in c.hbctl("node1", "status").out)
+        assert 'state="critical"} 1' in c.hbctl("node1", "metrics").out
