@@ -44,7 +44,7 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
     current = {node: _parse_authkeys(node, host) for node, host in hosts.items()}
     text, keys = current[nodes.first]
     for node, (_, other) in current.items():
-        if keys.signing_key not in other.keys or other.signing_key not in keys.keys:
+        if not keys.is_compatible_with(other):
             raise ControlError("key-differs", node=node, first=nodes.first)
     texts = build_rotation_steps(text, keys, secrets.token_hex(KEY_BYTES))
     requests = {

@@ -26,7 +26,7 @@ from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
-from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.model.events import UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
 from hbcore.redact import redact_secrets
 
 if TYPE_CHECKING:
@@ -172,9 +172,9 @@ class ResourceRunner:
 
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
-            or kill). That of a status is a result of `exit_status.classify_status`, or NOT_READY (the agent
-            or a secret is missing). LATE means that `not_after_ns` had passed and nothing was run. The start of a DRBD
-            resource gives NOT_READY if its replica must not be promoted.
+            or kill). That of a status is a result of `exit_status.classify_status`, NOT_INSTALLED (the agent is
+            missing) or NOT_READY (a secret is missing). LATE means that `not_after_ns` had passed and nothing was run.
+            The start of a DRBD resource gives NOT_READY if its replica must not be promoted.
 
             Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
             FAILED, and the other operations UNKNOWN.
@@ -260,7 +260,7 @@ class ResourceRunner:
         base_args = {"group": run.group, "resource": run.resource.name}
         detail = self._format_message(code, **{**base_args, **{name: _mask(text) for name, text in args.items()}})
         duration_ns = self._now_ns() - requested_ns
-        if code not in _NOT_STARTED_CODES and outcome is not OperationOutcome.NOT_READY:
+        if code not in _NOT_STARTED_CODES and outcome not in UNEQUIPPED_OUTCOMES:
             exit_code, output_text = (script_result.exit_code, script_result.output) if script_result else (None, "")
             self.outputs.put(
                 OutputRecord(
@@ -316,8 +316,7 @@ class ResourceRunner:
             args = {"resource": resource.name, "operation": operation, "previous_operation": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
         if isinstance(agent, MissingAgent):
-            # A missing agent does not prove that the service is stopped.
-            outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
+            outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None

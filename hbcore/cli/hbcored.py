@@ -204,7 +204,7 @@ def _run_successor(options: argparse.Namespace) -> int:
     supervisor = DaemonSupervisor(build_daemon_args(settings))
     supervisor.start(clock.now_ns(), preload=True)
     predecessor = (
-        receive_handover(fd, settings.config, settings.node, options.runtime)
+        receive_handover(fd, settings.config, settings.keys, settings.node, options.runtime)
         if supervisor.wait_until_loaded()
         else None
     )

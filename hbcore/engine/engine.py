@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import controller, event_handlers, idle_groups, node_report, reconcile
 from hbcore.engine.checkpoint import Checkpoint
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
@@ -523,7 +524,7 @@ class Engine:
         # A peer that is frozen or has left claims nothing, and must not be confirmed off while it still answers.
         peer_report = state.peer.group_report(group.wire_id)
         both_frozen = group.frozen and (peer_report is None or peer_report.frozen or state.peer.left)
-        ineligible = not group.holds_lease and not both_frozen and not eligibility.is_eligible(state, group, now_ns)
+        ineligible = not group.holds_lease and not both_frozen and not self._may_take_over(group, now_ns)
         routine = self._is_network_verified(group, now_ns) if active_owner else ineligible or not peer_suspect
         interval_ns = OWNER_PROBE_INTERVAL_NS if group.is_owner else NON_OWNER_PROBE_INTERVAL_NS
         if ineligible:  # each probe would delay a claim by the peer
@@ -552,6 +553,17 @@ class Engine:
             self._probe_seq += 1
             out.append(probe)
         return address_probe.due_ns
+
+    def _may_take_over(self, group: Group, now_ns: int) -> bool:
+        """True if the group can start here. Two-node mode only.
+
+        The wait for a lost peer to stop an exclusive group also runs while the groups that it needs are taken over.
+        """
+        state = self.state
+        if eligibility.is_eligible(state, group, now_ns):
+            return True
+        is_waiting = group.exclusive and state.peer.state(now_ns) is PeerState.LOST
+        return is_waiting and not eligibility.find_local_blocker(state, group, now_ns, ignore=CONSTRAINT_BLOCKERS)
 
     def _schedule_majority_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
         """Like `_schedule_probe`, for majority mode.

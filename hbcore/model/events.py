@@ -31,10 +31,12 @@ class OperationOutcome(StrEnum):
     UNKNOWN = "unknown"
     REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
     LATE = "late"  # not run: `not_after_ns` had passed
-    NOT_READY = "unready"  # not run: this host lacks a required device, subnet or script, or a current replica
+    NOT_READY = "unready"  # not run: this host lacks a required device, subnet or secret, or a current replica
+    NOT_INSTALLED = "not-installed"  # status not run: this host lacks the agent
 
 
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
+UNEQUIPPED_OUTCOMES = (OperationOutcome.NOT_READY, OperationOutcome.NOT_INSTALLED)  # the host lacks something
 
 
 class Actor(Struct, frozen=True):

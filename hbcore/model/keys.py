@@ -15,7 +15,8 @@ TUNNEL_PEM = "tunnel.pem"  # a witness's credential
 TUNNEL_FILES = (TUNNEL_KEY, TUNNEL_PEM)
 KEY_FILES = ("authkeys", *TUNNEL_FILES)
 RELOADED_CODE = "authkeys-reloaded"
-RELOAD_RESULT_CODES = (RELOADED_CODE, "authkeys-invalid")  # the events that answer a SIGHUP
+INCOMPATIBLE_CODE = "reload-keys-incompatible"
+RELOAD_RESULT_CODES = (RELOADED_CODE, INCOMPATIBLE_CODE, "authkeys-invalid")  # the events that answer a SIGHUP
 
 
 class AuthMethod(StrEnum):
@@ -65,6 +66,10 @@ class Keyring(Struct, frozen=True):
         key = self.find(self.signing_key_id)
         assert key is not None, "a Keyring's signer is listed"
         return key
+
+    def is_compatible_with(self, other: Keyring) -> bool:
+        """True if nodes with these two keyrings accept each other's heartbeats."""
+        return self.signing_key in other.keys and other.signing_key in self.keys
 
     @property
     def weakest_bits(self) -> int:

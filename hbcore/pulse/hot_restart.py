@@ -18,6 +18,7 @@ from hbcore.host.process.spawn import spawn
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
+from hbcore.model.keys import Keyring
 from hbcore.model.timing import compute_lease_timing
 
 SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # holds the file descriptor of the successor's socket to the old pulse
@@ -85,12 +86,15 @@ class HotRestart:
         return True
 
 
-def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.HandoverState | None:
+def receive_handover(
+    fd: int, config: ClusterConfig, keys: Keyring, node: str, runtime: Path
+) -> protocol.HandoverState | None:
     """In the successor, report readiness to the old pulse and block until it sends its state.
 
     Args:
         fd: The socket to the old pulse, from SUCCESSOR_FD_ENV. It is closed on return.
         config: The configuration that the successor has loaded.
+        keys: The keys that it has loaded.
         node: This node's name.
         runtime: The runtime directory. The PID in its instance lock is updated on success.
 
@@ -113,6 +117,7 @@ def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -
                 config.digest(),
                 compute_lease_timing(config.timing).takeover_timers,
                 config.links,
+                keys,
             )
         )
         sock.setblocking(True)

@@ -50,7 +50,7 @@ from hbcore.messages import format_message
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import DuplicateNodeName, GuardStatus, PingReplied, ProcessStalled, WatchdogStatus
-from hbcore.model.keys import Keyring
+from hbcore.model.keys import INCOMPATIBLE_CODE, Keyring
 from hbcore.model.renewal import RenewalResult
 from hbcore.model.tcp_flows import FlowPage
 from hbcore.model.timing import NO_TIMERS
@@ -338,6 +338,19 @@ class PulseLoop:
     def _read_successor(self, restart: HotRestart) -> None:
         if code := restart.read_messages(self._settings.config, self._settings.node):
             self._fail_hot_restart(restart, code)
+        elif restart.ready is not None and not restart.requested and self._would_lose_peers(restart.ready.keys):
+            self._fail_hot_restart(restart, INCOMPATIBLE_CODE)
+
+    def _would_lose_peers(self, keys: Keyring | None) -> bool:
+        """True if switching to `keys` could end the contact with a peer, which may then fence this node.
+
+        The peer's keys are unknown, so they are assumed to be the current ones. Without contact, any keys may be
+        loaded, because that may be the repair.
+        """
+        if keys is None or keys.is_compatible_with(self._keys):
+            return False
+        oldest_ns = max(0, clock.now_ns() - self._settings.config.timing.deadtime_ns)
+        return any(peer.echo_ns > oldest_ns and not peer.left for peer in self._core.peers.values())
 
     def _fail_hot_restart(self, restart: HotRestart, code: str) -> None:
         self._log("reload-failed-systemd" if restart.managed else code, "error")
@@ -644,9 +657,11 @@ class PulseLoop:
             os.write(self._wakeup_write_fd, b"\0")
 
     def _finish_reload(self, keys: Keyring | None, entries: list[protocol.PulseLogEvent]) -> None:
-        """Switch to the new keys, or keep the old ones if `keys` is None, and notify the daemon."""
+        """Switch to the new keys, unless `keys` is None or the peers would reject them, and notify the daemon."""
         self._reload_result, self._reloading = None, False
-        if keys is not None:
+        if self._would_lose_peers(keys):
+            entries = [protocol.PulseLogEvent(INCOMPATIBLE_CODE, (), "error", "config")]
+        elif keys is not None:
             self._keys = keys
         if self._daemon.pipe is not None:
             self._daemon.pipe.send(protocol.KeysReloaded(self._keys))

@@ -128,6 +128,10 @@ sleep 0.5
 MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{HARESOURCES}"
 ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl system reload; sleep 6\n"
 ECHO_GROUP = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
+RELOAD_KEYS = "pkill -HUP -x hbcored; sleep 3\n"
+SIGN_WITH_KEY_7 = (  # in two steps, because a node in contact with its peer refuses to skip one
+    f"echo '7 sha256 {'7' * 32}' >>{AUTHKEYS}; {RELOAD_KEYS}" + edit_file(AUTHKEYS, "s/auth 1/auth 7/") + RELOAD_KEYS
+)
 FAULTS = [
     Fault("service", "The service fails to start on both nodes.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
           "Syntax error", BOTH),
@@ -176,10 +180,10 @@ FAULTS = [
           undo="lab:foreign_off {}"),
     Fault("link", "The nftables ruleset is flushed.", "nft flush ruleset", "nftables|kernel",
           command=("hbctl", "events")),
-    Fault("key", "authkeys differs on node2.", edit_file(AUTHKEYS, "s/6b1f/0000/") + "pkill -HUP -x hbcored",
+    Fault("key", "authkeys differs on node2.",
+          SIGN_WITH_KEY_7 + edit_file(AUTHKEYS, "s/6b1f/0000/", "s/auth 7/auth 1/") + RELOAD_KEYS,
           "fail authentication", "node2"),
-    Fault("key", "node2 signs with a key number that node1 lacks.",
-          edit_file(AUTHKEYS, "s/^1 /7 /", "s/auth 1/auth 7/") + "pkill -HUP -x hbcored", "key 7", "node2"),
+    Fault("key", "node2 signs with a key number that node1 lacks.", SIGN_WITH_KEY_7, "key 7", "node2"),
     Fault("key", "authkeys is world-readable.", f"chmod 644 {AUTHKEYS}", "chmod 600", command=RELOAD),
     Fault("key", "authkeys is empty.", f": >{AUTHKEYS}", "key", command=RELOAD),
     Fault("key", "authkeys is missing.", f"rm {AUTHKEYS}", "authkeys", command=RELOAD),

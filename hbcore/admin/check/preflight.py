@@ -16,7 +16,7 @@ import contextlib
 import os
 import pwd
 import stat
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 
@@ -112,8 +112,8 @@ def run_preflight(
             then only warnings, because one broken script must not keep every group off this node.
         state_dir: The state directory. If a node is `joining` with the configuration that it has last run, errors in
             agents and `respawn` programs are only warnings too. Their cause is then a change to the host, such as a
-            package upgrade. The exceptions are a missing agent that `_would_block_failover`, and a script that ignores
-            its arguments, because a probe would start its service.
+            package upgrade. The exception is a script that ignores its arguments, because a probe would start its
+            service.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
         committed: The shared files to check instead of those in the directory.
     """
@@ -129,7 +129,7 @@ def run_preflight(
         agent_problems += _check_respawn_programs(draft) if check_host else ()
         has_run = joining and state_dir is not None and config is not None and has_run_config(state_dir, config)
         has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in agent_problems)
-        is_tolerated = has_run and not has_unsafe_probe and not _would_block_failover(local_config, scripts)
+        is_tolerated = has_run and not has_unsafe_probe
         problems += _downgrade_errors(agent_problems) if is_tolerated else agent_problems
         if check_host and local_node in draft.nodes:
             problems += (
@@ -176,15 +176,6 @@ def run_preflight(
 
         problems += lvs.find_problems(draft, config_dir)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
-
-
-def _would_block_failover(config: ClusterConfig, installed: Container[str]) -> bool:
-    """True if this node, by joining with only the `installed` agents, would prevent a failover between other nodes.
-
-    It cannot probe a group without its agents, and an exclusive group starts nowhere while a live node has not done so.
-    """
-    resources = (resource for group in config.groups if group.exclusive for resource in group.resources)
-    return len(config.resource_nodes) > 2 and any(r.address is None and r.kind not in installed for r in resources)
 
 
 def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:

@@ -198,7 +198,7 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         alarm("alarm-lost-node-quorum", peer.name, peer.heard_ns, node=peer.name, **counts)
     elif contact is PeerState.LOST and not state.membership.refused:
         alarm("alarm-lost-node" if peer.heard_ns else "alarm-node-not-seen", peer.name, peer.heard_ns, node=peer.name)
-    elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
+    elif contact is PeerState.ONE_WAY and peer.is_persistently_one_way(now_ns):
         alarm("alarm-one-way", peer.name, peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
         alarm("alarm-unmanaged", peer.name, node=peer.name)

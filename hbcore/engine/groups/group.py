@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import AddressProbe
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.hooks import GroupHooks
@@ -389,6 +389,8 @@ class Group:
             return False
         if event.outcome is OperationOutcome.NOT_READY:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
+        elif event.outcome is OperationOutcome.NOT_INSTALLED and not self.environment.problem:
+            self.environment = replace(self.environment, problem=SCRIPT_MISSING)
         return True
 
     def _is_status_inconclusive(self, now_ns: int, event: OperationFinished) -> bool:

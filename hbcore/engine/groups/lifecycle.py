@@ -867,7 +867,10 @@ class GroupLifecycle:
 
     def _probe_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         frozen = self.phase is GroupPhase.MAINTENANCE
-        entry.record_probe_result(now_ns, entry.interpret(now_ns, event.outcome), frozen=frozen)
+        outcome = entry.interpret(now_ns, event.outcome)
+        if outcome is OperationOutcome.NOT_INSTALLED and self._is_absent(entry):
+            outcome = OperationOutcome.STOPPED
+        entry.record_probe_result(now_ns, outcome, frozen=frozen)
         entry.retry_ns = 0
         if frozen:
             entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
@@ -881,6 +884,15 @@ class GroupLifecycle:
             entry.state = ResourcePhase.STOPPED  # until the probe is repeated
         else:
             entry.is_unprobed = False
+
+    def _is_absent(self, entry: ResourceState) -> bool:
+        """True if a resource whose agent is not installed counts as stopped, as it does in Pacemaker.
+
+        That requires the results of the other probes. If any part of the group is here, the resource may be running.
+        """
+        if entry.record is not None or self.busy:
+            return False
+        return not any(other.has_timed_out or (other.record and not other.is_shared) for other in self.resources)
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         if entry.is_unprobed and self.phase not in ACTIVE_PHASES:  # it is probed again after the stop

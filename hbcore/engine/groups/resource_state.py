@@ -13,14 +13,14 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND, OnFail, Resource
 from hbcore.model.effects import RecordStage
-from hbcore.model.events import RUNNING_OUTCOMES, OperationOutcome
+from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationOutcome
 
 STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is repeated
 EARLY_MONITOR_NS = SECOND  # a service that crashes soon after a start, or outlives a stop, is noticed after this long
 MIN_SETTLE_POLL_NS = 100 * MS
 STANDBY_PROBE_NS = 60 * SECOND
 # Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm names the cause.
-UNRECOVERABLE_OUTCOMES = (OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY)
+UNRECOVERABLE_OUTCOMES = (OperationOutcome.REMOTE_UNRESPONSIVE, *UNEQUIPPED_OUTCOMES)
 # What heartbeat takes for "stopped".
 NOT_RUNNING_OUTCOMES = (OperationOutcome.STOPPED, OperationOutcome.STOPPED_UNVERIFIED, OperationOutcome.UNSUPPORTED)
 # These remain after `ResourceState.interpret` only if the script has no usable status.

@@ -101,8 +101,6 @@ def _add_prerequisite_waits(state: EngineState, steps: list[PlanStep]) -> list[P
         waits_ns = [estimate_ns(other) for other in (*group.after, *group.together) if other in moves]
         if min([step.outage_ns, *waits_ns]) < 0:
             return -1
-        if step.code == "after-probe":  # its probes begin only once it could start
-            return step.outage_ns + max(waits_ns, default=0)
         return max([step.outage_ns, *waits_ns])
 
     return [replace(step, outage_ns=estimate_ns(step.subject)) if step.kind == "move" else step for step in steps]

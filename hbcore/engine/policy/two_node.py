@@ -236,7 +236,24 @@ def _decide_as_non_owner(
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)
         group.log.add("takeover-canceled", "warning", row=row.name)
+    elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs):
+        group.ownership.confirm(group.ownership.epoch, "found")
     return Wait()
+
+
+def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if hbcored has crashed under a group that it ran, and the silent peer has not taken that group over.
+
+    Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
+    restarts a resource while its peer is lost (docs/decisions/0010).
+    """
+    lifecycle = group.lifecycle
+    has_kept_running = group.phase is GroupPhase.FOUND and lifecycle.is_managed and lifecycle.fully_running
+    if not has_kept_running or not group.ownership.assigned or group.takeover_delayed:
+        return False
+    if state.peer.heard_ns or _find_startup_doubt(state):
+        return False
+    return state.config.trusts_arp and inputs.vip is VipStatus.FREE
 
 
 def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:

@@ -668,6 +668,8 @@ MESSAGES: dict[str, str] = {
     "`hbctl cluster stop`, then start hbcored",
     "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
     "start hbcored",
+    "reload-keys-incompatible": "reload refused: the other nodes may not have the new key in authkeys, and would "
+    "consider this node lost. Restore the file, then run `hbctl cluster rotate-key`",
     "reload-local-node-removed": "reload refused: the local node {name} is not in the new configuration. To take it "
     "out of the cluster, run `hbctl cluster stop`",
     "reload-multiple-node-changes": "reload refused: the new configuration changes more than one node ({name}). "

@@ -26,7 +26,10 @@ from tests.support.cluster.queries import (
     assert_no_event,
     assert_nothing_lost,
     event_codes,
+    last_event_id,
     read_ha_log,
+    wait_event,
+    wait_two_way,
     write_file,
 )
 
@@ -107,3 +110,17 @@ def test_rotation_that_is_interrupted_at_any_write_keeps_service_and_administrat
         assert_nothing_lost(c.report(started))
         for node in nodes:
             assert_no_event(c, node, {"peer-lost", "tunnel-process-exited"})
+
+
+@pytest.mark.system
+def test_key_that_is_replaced_on_one_node_is_not_loaded() -> None:
+    with Cluster() as c:
+        c.start()
+        c.wait_served(by="node1")
+        wait_two_way(c)
+        write_file(c.directory("node2", "config") / "authkeys", f"auth 1\n1 sha256 {'5a' * 32}\n")
+        for signal in ("HUP", "USR2"):
+            after = last_event_id(c, "node2")
+            c.kill("node2", "pulse", signal)
+            wait_event(c, "node2", "reload-keys-incompatible", after)
+            wait_two_way(c)

@@ -76,6 +76,20 @@ def test_witness_votes_without_group_scripts_and_leaves_local_services_running(c
     assert proxy[-2:] == ["start node1", "start node2"]
 
 
+@pytest.mark.slow
+def test_server_that_boots_without_an_agent_does_not_block_the_other_nodes(c: Cluster) -> None:
+    c.start()
+    wait_started(c, "node1")
+    c.power_off("node3")
+    (c.directory("node3", "config") / "resource.d/db").unlink()
+    c.power_on("node3")
+    until(lambda: c.status("node2")["quorum"]["votes"] == 3)
+    until(lambda: "alarm-group-state-unknown" not in alarms(c, "node2"))
+    assert c.hbctl("node2", "group", "move", GROUP, "node2", "--yes").code == 0
+    wait_started(c, "node2")
+    assert "why-script-missing-here" in alarms(c, "node3")
+
+
 @pytest.mark.system
 def test_database_found_at_boot_stops_before_moving_and_a_later_edit_applies(c: Cluster) -> None:
     start_at_boot(c, "node2", "db")

@@ -112,7 +112,7 @@ async def test_password_in_script_output_is_redacted(place: RunnerSandbox) -> No
 async def test_missing_script_has_a_distinct_outcome_for_each_operation(place: RunnerSandbox) -> None:
     missing = Resource("httpd", "script", "httpd")
     outcomes = [(await place.runner.run(1, missing, op, TIMEOUT_NS)).outcome for op in ("start", "stop", "status")]
-    assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_READY]
+    assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
 
 
 async def test_start_succeeds_when_runtime_files_cannot_be_written(place: RunnerSandbox) -> None:

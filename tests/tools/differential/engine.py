@@ -50,7 +50,7 @@ MAX_ACTIONS = 60  # ends an endless recovery
 _OUTCOMES_WITHOUT_EXIT = {
     Result.TIMEOUT: OperationOutcome.UNKNOWN,
     Result.HUNG_SHARE: OperationOutcome.REMOTE_UNRESPONSIVE,
-    Result.MISSING_SCRIPT: OperationOutcome.NOT_READY,
+    Result.MISSING_SCRIPT: OperationOutcome.NOT_INSTALLED,
 }
 
 
@@ -196,7 +196,7 @@ class _Daemon(SimDaemon):
             self._schedule(duration_ns, partial(self._machines.record, action))
         finished = OperationFinished(run.op, outcome, "", duration_ns, is_hard_error(AgentClass.OCF, action.result))
         self._schedule(duration_ns, partial(self.send_events, finished))
-        if outcome is OperationOutcome.NOT_READY:  # the engine awaits a new inspection, for which hbcored polls
+        if outcome is OperationOutcome.NOT_INSTALLED:  # the engine awaits a new inspection, for which hbcored polls
             self._schedule(duration_ns, self.inspect_host)
 
     def _run_agent(self, run: RunOperation) -> Action:

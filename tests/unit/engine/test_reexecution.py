@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
-from hbcore.model.config import SECOND, ResourcePolicy
+from hbcore.model.config import SECOND, ClusterConfig, ResourcePolicy
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.majority_scenario import DEVICE, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running
@@ -86,6 +86,23 @@ def test_reload_does_not_confirm_a_group_that_was_only_found_running() -> None:
     group = state_of(sim.node(1)).groups[GROUP]
     assert group.phase is GroupPhase.FOUND
     assert not group.is_owner
+
+
+@pytest.mark.parametrize("config", [PAIR, with_fence_devices(PAIR)], ids=["unfenced", "fenced"])
+@pytest.mark.parametrize("peer_has_address", [False, True])
+def test_lone_owner_adopts_its_group_after_a_crash_unless_the_peer_has_its_address(
+    config: ClusterConfig, peer_has_address: bool
+) -> None:
+    sim = MajoritySim(config)
+    owner, peer = sim.world.machines
+    peer.kill_hbcored()
+    owner.kill_hbcored()
+    if peer_has_address:
+        peer.kernel.addresses.update(owner.kernel.addresses)
+    owner.start_hbcored()
+    sim.world.run(config.timing.initdead_ns / SECOND + 6)
+    assert state_of(owner).groups[GROUP].phase is (GroupPhase.FOUND if peer_has_address else GroupPhase.RUNNING)
+    assert peer.powered
 
 
 def test_ownership_is_not_inherited_once_pulse_has_given_up() -> None:

@@ -79,21 +79,3 @@ def test_changed_package_does_not_keep_a_node_from_starting_with_its_last_config
     assert judge(joining=True) == (False, [Severity.ERROR]), "a new configuration is still refused"
     record_config(tmp_path, config).join()
     assert (judge(joining=True), judge(joining=False)) == ((True, [Severity.WARNING]), (False, [Severity.ERROR]))
-
-
-@pytest.mark.parametrize(
-    ("nodes", "exclusive", "starts"), [("a b c", True, False), ("a b c", False, True), ("a b", True, True)]
-)
-def test_node_without_an_agent_does_not_join_if_that_would_block_the_failover_of_others(
-    nodes: str, exclusive: bool, starts: bool, tmp_path: Path
-) -> None:
-    files = {
-        "ha.cf": f"bcast lo\nnode {nodes}\n",
-        "haresources": "a 10.0.0.1/24/lo ocf:removed:agent\n",
-        "hbcore.yaml": f"schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: {str(exclusive).lower()}\n",
-    }
-    directory = write_config(tmp_path / "ha.d", {**BASE, **files})
-    config = load_config(directory, "a").config
-    assert config is not None
-    record_config(tmp_path, config).join()
-    assert (run_preflight(directory, "a", joining=True, state_dir=tmp_path).config is not None) is starts

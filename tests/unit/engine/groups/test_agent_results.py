@@ -492,9 +492,22 @@ def test_copy_on_the_preferred_node_does_not_outrank_the_owner(config: ClusterCo
     assert (c.operations, c.hosts) == (["node1 stop db", "node1 stop disk"], ["node2"])
 
 
+@pytest.mark.parametrize(("is_mounted", "hosts"), [(False, ["node1"]), (True, [])])
+def test_missing_agent_blocks_the_other_nodes_only_if_a_part_of_the_group_is_found(
+    config: ClusterConfig, is_mounted: bool, hosts: list[str]
+) -> None:
+    c = Cluster(config)
+    c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
+    c.second.boot()
+    if is_mounted:
+        c.second.kernel.services.add(DISK)
+    c.boot(15)
+    assert (c.hosts, c.fenced) == (hosts, 0)
+
+
 def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
-    c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_READY)
+    c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
     c.second.kill_daemon()
     c.run(1)
     c.second.kernel.services.add(DB)

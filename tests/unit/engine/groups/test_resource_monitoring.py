@@ -295,7 +295,7 @@ def test_failing_mailto_resource_does_not_block_the_group(kind: str) -> None:
     assert {e.timeout_ns for e in operations} == {5 * SECOND}
 
 
-@pytest.mark.parametrize("outcome", [OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY])
+@pytest.mark.parametrize("outcome", [OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_INSTALLED])
 def test_unresponsive_server_or_missing_script_causes_no_recovery_or_move(outcome: OperationOutcome) -> None:
     """The peer would depend on the same hung file server, and a resource cannot be stopped without its script."""
     node = monitored_owner()

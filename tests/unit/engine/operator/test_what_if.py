@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_takeover_delay, with_watchdog
+from hbcore.sim.majority_scenario import (
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
+)
 from tests.support.engine.majority import MajoritySim
 
 
@@ -40,6 +47,20 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
     sim.node(3).power_off()
     sim.run(2)
     assert (sim.owners("httpd0"), sim.owners("mysqld1")) == ([], ["node2"])
+
+
+def test_unfenced_pair_waits_only_once_for_a_group_and_its_prerequisite() -> None:
+    config = with_ping_node(build_cluster(2, 2, exclusive_groups=2))
+    first, second = config.groups
+    second = replace(second, prefer=first.prefer, after=(first.name,))
+    sim = MajoritySim(replace(config, groups=(first, second)))
+    sim.run(1)
+    sim.node(2).kill_daemon()  # its first routine probe still finds the owner, and the next is due ten seconds later
+    sim.run(2)
+    (outage_ns,) = {step.outage_ns for step in forecast(sim, "node1", asked=2).steps}
+    sim.node(1).power_off()
+    sim.world.run(outage_ns / SECOND + 2)
+    assert sim.owners(second.name) == ["node2"]
 
 
 EXCLUSIVE = build_cluster(3, exclusive_groups=1)
