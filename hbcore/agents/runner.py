@@ -410,6 +410,7 @@ def _describe_result(
     args = {
         "path": str(path),
         "operation": operation,
+        "action": ocf.ACTIONS.get(operation, operation),
         "output": summary,
         "exit": _format_exit_code(result.exit_code),
         "reason": result.reason,

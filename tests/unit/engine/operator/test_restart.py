@@ -14,8 +14,8 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+from tests.support.sim.configs import build_cluster
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
 GROUP = "mysqld0"
@@ -145,7 +145,7 @@ def test_request_that_reaches_the_owner_much_later_is_void(nodes: int, witnesses
 
 
 @every_topology
-@pytest.mark.parametrize("relation", ["together", "after"])
+@pytest.mark.parametrize("relation", ["runs_with", "starts_after"])
 def test_restart_leaves_dependent_groups_alone(nodes: int, witnesses: int, relation: str) -> None:
     config = build_cluster(nodes, witnesses=witnesses, groups=2, exclusive_groups=1)
     dependent, (base,) = config.groups[0], database_config(nodes, witnesses=witnesses).groups

@@ -13,9 +13,9 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.undo import Setting, SettingKind, StateChange
 from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
+from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase
 
 
@@ -140,7 +140,7 @@ def test_move_to_the_node_of_an_unfinished_undo_leaves_a_lasting_pin() -> None:
 def test_failed_undo_leaves_no_pin_on_a_colocated_group() -> None:
     config = build_cluster(2, 2)
     primary, dependent = (replace(group, prefer=config.nodes, failback=False) for group in config.groups)
-    case = PlacementCase(0, replace(config, groups=(primary, replace(dependent, together=(primary.name,)))))
+    case = PlacementCase(0, replace(config, groups=(primary, replace(dependent, runs_with=(primary.name,)))))
     first, second = case.world.machines
     case.execute(Command(CommandVerb.MOVE, second.name, primary.name), first)
     first.agents[primary.name, primary.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
@@ -164,7 +164,7 @@ def test_temporary_pin_is_removed_although_a_third_node_hears_nobody() -> None:
 def test_start_that_another_group_was_waiting_for_offers_no_undo() -> None:
     config = build_cluster(3, 2)
     first, second = config.groups
-    case = PlacementCase(0, replace(config, groups=(first, replace(second, after=(first.name,)))))
+    case = PlacementCase(0, replace(config, groups=(first, replace(second, starts_after=(first.name,)))))
     machine = case.world.machines[0]
 
     def is_start_undoable() -> bool:
