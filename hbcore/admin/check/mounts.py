@@ -9,7 +9,7 @@ import os
 from collections.abc import Collection
 from pathlib import Path
 
-from hbcore.config.mounts import is_network_share, iter_mounts, to_device_path
+from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, Mount, is_network_share, iter_mounts, to_device_path
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
@@ -54,10 +54,12 @@ def find_problems(
 ) -> tuple[Problem, ...]:
     """Warn about unknown file system types, shared mount points, missing devices, and devices mounted at boot.
 
+    It is an error if two groups mount one device under different names.
+
     `fstypes` are the types that this host can mount; None detects them when needed.
     """
     findings = ProblemReport("haresources")
-    boot_devices = _read_boot_devices(fstab)
+    boot_devices, boot_directories = _read_boot_mounts(fstab)
     group_by_mount_point: dict[str, GroupDef] = {}
     for mount in iter_mounts(config.groups):
         line = mount.group.location.line
@@ -79,11 +81,29 @@ def find_problems(
             )
         if mount.path and not os.path.exists(mount.path):
             findings.warning(line, "disk-missing", device=mount.device, group=mount.group.display_name)
-        elif mount.path and os.path.realpath(mount.path) in boot_devices.values():
+        elif mount.path and os.path.realpath(mount.path) in boot_devices:
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
-        elif mount.directory.rstrip("/") in boot_devices:
+        elif mount.directory.rstrip("/") in boot_directories:
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
+    _check_device_aliases(config, findings)
     return findings.finish()
+
+
+def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:
+    """Reject a device that two groups name differently, such as by UUID and by path. The parser rejects equal names."""
+    first_mounts: dict[str, Mount] = {}
+    for mount in iter_mounts(config.groups):
+        if not mount.path.startswith("/dev/") or mount.fstype in CLUSTER_FILE_SYSTEMS:
+            continue
+        first = first_mounts.setdefault(os.path.realpath(mount.path), mount)
+        if first.group is not mount.group and first.path != mount.path:
+            findings.error(
+                mount.group.location.line,
+                "disk-duplicate",
+                device=mount.device,
+                owner=first.group.display_name,
+                other=first.group.location.line,
+            )
 
 
 def list_supported_fstypes(
@@ -135,12 +155,14 @@ def _list_btrfs_members(device: Path) -> list[Path]:
     return [Path("/dev", member.name) for entry in entries for member in entry.parent.iterdir()]
 
 
-def _read_boot_devices(fstab: Path) -> dict[str, str]:
-    """Return the real paths of the devices that fstab(5) mounts at boot, by mount point."""
-    devices = {}
+def _read_boot_mounts(fstab: Path) -> tuple[set[str], set[str]]:
+    """Return the real paths of the devices that fstab(5) mounts at boot, and their mount points."""
+    devices = set()
+    directories = set()
     for line in read_text(fstab).splitlines() if fstab.is_file() else ():
         device, directory, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
         path = to_device_path(device)
         if path and "noauto" not in options.split(","):
-            devices[os.path.normpath(directory)] = os.path.realpath(path)
-    return devices
+            devices.add(os.path.realpath(path))
+            directories.add(os.path.normpath(directory))
+    return devices, directories

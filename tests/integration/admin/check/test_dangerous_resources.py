@@ -109,6 +109,16 @@ def test_other_device_on_the_mount_point_at_boot_is_reported(tmp_path: Path) -> 
     assert [problem.code for problem in mounts.find_problems(config, fstab)] == ["mount-point-at-boot"]
 
 
+def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> None:
+    link = tmp_path / "by-uuid"
+    link.symlink_to("/dev/null")
+    devices = ("/dev/null", f"/dev/..{link}")  # an unprivileged user cannot create a link in /dev
+    groups = "".join(f"node1 10.0.0.{n} Filesystem::{name}::/srv/{n}::ext4\n" for n, name in enumerate(devices, 1))
+    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
+    assert config is not None
+    assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == ["disk-duplicate"]
+
+
 def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()
@@ -119,7 +129,7 @@ def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -
     assert config is not None
     fstab = tmp_path / "fstab"
     for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
-        fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\n")
+        fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\nUUID=2 /srv/x ext4 {options}\n")
         assert [problem.code for problem in mounts.find_problems(config, fstab)] == [
             *codes,
             "mount-point-duplicate",
