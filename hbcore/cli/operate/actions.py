@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
+import math
 import sys
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, cast, get_args
@@ -25,10 +26,9 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, ActionPlan, Scope, SettleResult
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
-from hbcore.cli.command import HbctlCommand, Invocation, action_options, argument, command, option
+from hbcore.cli.command import DurationType, HbctlCommand, Invocation, action_options, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.messages import format_message
-from hbcore.messages.time_format import parse_duration
 
 if TYPE_CHECKING:
     from hbcore.api.client.connection import ApiClient
@@ -44,12 +44,7 @@ UNCONFIRMED_ERRORS = {"force-quorum": "force-unconfirmed", "drbd-promote": "data
 
 
 def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
-    if text is None:
-        return 0
-    seconds = round(parse_duration(text) or 0)
-    if not 0 < seconds <= MAX_PIN_DURATION_S:
-        raise click.BadParameter(format_message("usage-duration", value=text, days=MAX_PIN_DURATION_S // 86400))
-    return seconds
+    return 0 if text is None else math.ceil(DurationType(MAX_PIN_DURATION_S).convert(text, param, ctx))
 
 
 def _default_node(node: str | None) -> str:
@@ -245,37 +240,61 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
 
     async def run(client: ApiClient) -> int:
         status = await client.get_status()
-        names, is_plan_shown = status.display_names, False
+        names = status.display_names
         request = replace(resolve_names(action, status), reason=invocation.reason, tool=invocation.tool)
         if invocation.dry_run:
             return print_dry_run(invocation, await client.plan_action(request), names)
+        shows_plan = not invocation.json
         if invocation.is_interactive:
             plan = await client.plan_action(request)
-            if is_plan_shown := needs_confirmation(plan):
+            if needs_confirmation(plan):
                 if not confirm_plan(plan, request, names):
                     return EXIT_FAILURE
                 request = replace(request, generation=plan.generation)
-        elif request.verb in UNCONFIRMED_ERRORS and not invocation.yes:
-            raise ControlError(UNCONFIRMED_ERRORS[request.verb])
-        elif request.ignore_arp and not invocation.yes:
-            raise ControlError("data-loss-unconfirmed")
-        response = await client.execute_action(request)
-        plan, result = response.plan, None
-        refusal = plan.refusal or (plan.unchanged if compat else None)
-        if refusal is None and plan.changed and not is_plan_shown and not invocation.json:
-            _print_plan(plan, names)
-        if refusal is None and invocation.wait:
-            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
-            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
-        if invocation.json:
-            print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
-        elif refusal is not None:
-            print_notice(format_message("show-refused", text=refusal.text))
-        else:
-            print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
-        return EXIT_OK if refusal is None and (result is None or (result.done and result.ok)) else EXIT_FAILURE
+                shows_plan = False
+        elif not invocation.yes:
+            _refuse_if_dangerous(request)
+        return await _execute(invocation, client, request, names, shows_plan=shows_plan, compat=compat)
 
     return invocation.call_api(run)
+
+
+def _refuse_if_dangerous(request: Action) -> None:
+    """Raise ControlError for an action that must not run without a confirmation or --yes."""
+    if request.verb in UNCONFIRMED_ERRORS:
+        raise ControlError(UNCONFIRMED_ERRORS[request.verb])
+    if request.ignore_arp:
+        raise ControlError("data-loss-unconfirmed")
+
+
+async def _execute(
+    invocation: Invocation,
+    client: ApiClient,
+    request: Action,
+    names: Mapping[str, str],
+    *,
+    shows_plan: bool,
+    compat: bool,
+) -> int:
+    """Execute a confirmed action, print its outcome and return the exit code."""
+    response = await client.execute_action(request)
+    plan = response.plan
+    refusal = plan.refusal or (plan.unchanged if compat else None)
+    result = None
+    if refusal is None:
+        if plan.changed and shows_plan:
+            _print_plan(plan, names)
+        if invocation.wait:
+            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
+            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
+    if invocation.json:
+        print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
+    elif refusal is not None:
+        print_notice(format_message("show-refused", text=refusal.text))
+    else:
+        print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
+    has_failed = result is not None and not (result.done and result.ok)
+    return EXIT_FAILURE if refusal is not None or has_failed else EXIT_OK
 
 
 def needs_confirmation(plan: ActionPlan) -> bool:

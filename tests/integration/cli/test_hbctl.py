@@ -249,7 +249,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["standby", "--timeout", "0"], 2, "--timeout"),
         (["standby", "--timeout", "x"], 2, "--timeout"),
         (["events", "--limit", "x"], 2, "--limit"),
-        (["group", "move", "vip", "--for", "2"], 2, "--for"),
+        (["group", "move", "vip", "--for", "2x"], 2, "--for"),
         (["status", "--socket", "x/y", "--host", "z"], 2, "not both"),
         (["status", "--host", "-oProxyCommand=x"], 2, ""),
         (["status", "--host=-oProxyCommand=x"], 2, "is not a valid target"),
