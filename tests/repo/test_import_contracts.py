@@ -128,9 +128,9 @@ def test_engine_and_model_import_only_msgspec_and_pure_stdlib_modules(package: s
     )
 
 
-def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
+def test_messages_package_imports_only_itself_durations_and_the_stdlib() -> None:
     trace = probe("hbcore.messages")
-    assert {name for name in trace.loaded if name.startswith("hbcore.")} == set(trace.imported)
+    assert {name for name in trace.loaded if name.startswith("hbcore.")} == {*trace.imported, "hbcore.duration"}
     assert third_party_modules(trace) == set()
 
 
@@ -138,7 +138,7 @@ def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
 def test_low_level_packages_load_only_the_model(room: str) -> None:
     trace = probe(f"hbcore.{room}")
     packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
-    assert packages <= {room, "model", "paths", "redact"}
+    assert packages <= {room, "model", "duration", "group_options", "paths", "redact"}
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:
