@@ -16,7 +16,7 @@ import contextlib
 import os
 import pwd
 import stat
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 
@@ -132,8 +132,8 @@ def run_preflight(
             then only warnings, because one broken script must not keep every group off this node.
         state_dir: The state directory. If a node is `joining` with the configuration that it has last run, errors in
             agents and `respawn` programs are only warnings too. Their cause is then a change to the host, such as a
-            package upgrade. The exceptions are a missing agent that `_would_block_failover`, and a script that ignores
-            its arguments, because a probe would start its service.
+            package upgrade. The exception is a script that ignores its arguments, because a probe would start its
+            service.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
         committed: The shared files to check instead of those in the directory.
     """
@@ -179,7 +179,7 @@ def _check_programs(
         return scripts, problems
     has_run = has_run_config(options.state_dir, config)
     has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in problems)
-    if has_run and not has_unsafe_probe and not _would_block_failover(local_config, scripts):
+    if has_run and not has_unsafe_probe:
         return scripts, _downgrade_errors(problems)
     return scripts, problems
 
@@ -225,15 +225,6 @@ def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, o
         problems += _check_static_addresses(config, options.proc)
         problems += _check_loopback_vips(config, options.proc)
         problems += _check_required_guard(options.select_local_duties(config))
-
-
-def _would_block_failover(config: ClusterConfig, installed: Container[str]) -> bool:
-    """True if this node, by joining with only the `installed` agents, would prevent a failover between other nodes.
-
-    It cannot probe a group without its agents, and an exclusive group starts nowhere while a live node has not done so.
-    """
-    resources = (resource for group in config.groups if group.exclusive for resource in group.resources)
-    return len(config.resource_nodes) > 2 and any(r.address is None and r.kind not in installed for r in resources)
 
 
 def _downgrade_errors(problems: Iterable[Problem]) -> list[Problem]:
