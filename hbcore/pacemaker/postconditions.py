@@ -270,11 +270,6 @@ def _check_cleaned(goal: ActionGoal, now: Observation) -> Iterator[Message]:
         yield make_message("pcmk-result-failures", name=goal.action.resource or goal.action.group)
 
 
-def _check_cleared(goal: ActionGoal, now: Observation) -> Iterator[Message]:
-    yield from _check_unpinned(goal, now)
-    yield from _check_cleaned(goal, now)
-
-
 def _check_restarted(goal: ActionGoal, now: Observation) -> Iterator[Message]:
     """The CIB keeps a resource's last operation, which after a restart is a new start or promotion."""
     new = set(now.operations) - goal.known_records
@@ -313,7 +308,6 @@ POSTCONDITIONS: Mapping[str, Callable[[ActionGoal, Observation], Iterable[Messag
     "group-promote": _check_promoted,
     "group-ban": _check_banned,
     "group-unpin": _check_unpinned,
-    "group-clear": _check_cleared,
     "group-stop": _check_stopped,
     "group-start": _check_started,
     "group-unmanage": _check_unmanaged,

@@ -109,7 +109,6 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "group-move": Move `group` to `node` and pin it there.
             "group-unpin": Remove the pin of `group`.
             "cleanup": Clear the failures of `group`.
-            "group-clear": Do both "group-unpin" and "cleanup".
             "fence": Fence `node`.
             "force-quorum": Let the responding node run groups without a majority.
             "drbd-promote": Start `group` on the responding node, although its DRBD replica may be stale. Requires

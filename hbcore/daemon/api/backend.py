@@ -76,14 +76,15 @@ FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERV
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
+ENGINE_VERBS = tuple(verb.value for verb in planner.PLANNERS if verb is not CommandVerb.CLEAR)
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
-DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP, CommandVerb.CLEAR)
+DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP)
 FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
 ABILITIES = BackendCapabilities(
     engine="hbcore",
-    verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
+    verbs=[*ENGINE_VERBS, ACKNOWLEDGE],
     edits=["add", "edit", "delete", "disable"],
     queries=["full-status", "output", "checks", "directors", "history"],
     options=[
@@ -378,8 +379,8 @@ class DaemonBackend:
     def _to_command(self, action: Action) -> Command | Message:
         """Return the engine command for an action, or a message that explains why the action is invalid."""
         config = self._engine.state.config
-        if action.verb not in planner.PLANNERS:
-            return make_message("unknown-verb", verb=action.verb, known=", ".join(planner.PLANNERS))
+        if action.verb not in ENGINE_VERBS:
+            return make_message("unknown-verb", verb=action.verb, known=", ".join(ENGINE_VERBS))
         command = Command(
             CommandVerb(action.verb),
             action.node or "",

@@ -823,7 +823,7 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
 
 
 def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan `group clear` or `cleanup`. Both reset failures; only `group clear` also removes the pin."""
+    """Plan CLEAR or CLEANUP. Both reset failures; only CLEAR also removes the pin."""
     group = _require_group(state, command)
     steps = []
     pinned_node = state.pinned_node(group.name)

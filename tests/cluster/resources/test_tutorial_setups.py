@@ -191,7 +191,7 @@ def standby(c: Cluster) -> None:
 def manual_move(c: Cluster) -> None:
     c.call_api("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
     wait_moved(c, "node2")
-    c.call_api("node2", "act", verb="group-clear", group=VIP)
+    c.call_api("node2", "act", verb="group-unpin", group=VIP)
     wait_moved(c, "node1")
 
 
@@ -210,7 +210,7 @@ def kill_database(c: Cluster) -> None:
         until(lambda: resource(c, "node1", "mysql")["failcount"] == count or site_owner(c) == "node2", 20)  # noqa: B023
         until(lambda: site_owner(c) != "", DATABASE_TIMEOUT_S)
     wait_moved(c, "node2")
-    c.call_api("node2", "act", verb="group-clear", group=VIP)
+    c.call_api("node2", "act", verb="cleanup", group=VIP)
     wait_moved(c, "node1")
 
 

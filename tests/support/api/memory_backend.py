@@ -50,7 +50,7 @@ from hbcore.api.schema.status import (
 )
 from hbcore.daemon.api.backend import ABILITIES
 
-LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
+LEVEL_BY_VERB = {"online": 1, "group-unpin": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
 def sample_status(owner: str = "node1.xiaofei.com") -> ClusterStatus:

@@ -109,7 +109,7 @@ def reset_cluster(c: Cluster) -> None:
     repair(c)
     wait_two_way(c)
     commands: list[tuple[str, dict[str, Any]]] = [("online", {"node": host}) for host in HOST.values()]
-    commands += [(verb, {"group": GROUP}) for verb in ("group-start", "group-clear")]
+    commands += [(verb, {"group": GROUP}) for verb in ("group-start", "group-unpin", "cleanup")]
     for verb, params in commands:
         for node in HOST:
             c.call_api(node, "act", verb=verb, **params)  # refused if there is nothing to undo

@@ -67,7 +67,7 @@ PROTECTION_GAPS = [
     Message(code="H7", text="H7: the key in authkeys has 64 bit; under 128 bit heartbeats can be forged."),
 ]
 UNDOABLE_VERBS = ("standby", "takeover", "group-move", "group-stop")
-LEVEL_BY_VERB = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 3, "fence": 4}
+LEVEL_BY_VERB = {"online": 1, "group-unpin": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
 def make_group(
@@ -298,7 +298,7 @@ class FakeCluster:
                 return action.node
             case "group-move":
                 return action.node if group.name == action.group else None
-            case "group-clear" | "group-unpin":
+            case "group-unpin":
                 return group.prefer[0] if group.name == action.group else None
         return None
 
