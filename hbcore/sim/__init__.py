@@ -3,9 +3,10 @@
 `cluster` simulates the machines and the network in virtual time, and `invariants` checks what happens on them. All
 randomness comes from `rng`, so a seed reproduces a run exactly.
 
-For two nodes, `scenario` draws a `RunPlan` from a seed, and `run` executes it: it injects the plan's faults
-(`fault_spec`, `faults`, `network_faults`), repairs everything and waits for the cluster to recover. `shrink` minimizes
-a failing plan. `majority_scenario` drives the runs of three or more nodes.
+A run is determined by a `RunPlan`, whose faults come from one catalog (`fault_spec`, `faults`, `network_faults`). For
+two nodes, `scenario` draws the plan from a seed, and `run` executes it: it injects the faults, repairs everything and
+waits for the cluster to recover. `majority_scenario` does both for a cluster that votes. `shrink` minimizes a failing
+plan of either kind.
 
 This package holds what `hbctl simulate drill` needs. The tests add other kinds of runs in tests/sim/scenarios.
 """

@@ -1,4 +1,4 @@
-"""The description of one fault in a two-node run. `faults` and `network_faults` implement the kinds."""
+"""The description of one fault in a run. `faults` and `network_faults` implement the kinds."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class FaultSpec(Struct, frozen=True):
     Attributes:
         at_ns: When it begins, relative to the start of the run.
         kind: A key of `faults.INJECTORS`.
-        node: The index of the affected machine, 0 or 1.
+        node: The index of the affected machine, in the order of the node names.
         device: The affected interface or network segment.
         duration_ns: How long it lasts; 0 means until the final repair.
         amount: A quantity whose unit depends on the kind.

@@ -1,4 +1,4 @@
-"""Inject and revert the faults of two-node runs.
+"""The catalog of faults: inject and revert them, in clusters of any size.
 
 Each injector applies a `FaultSpec` to the world, and returns a function that reverts it, or None. Faults are plain
 data: the same list and seed give the same run, and any sublist is a valid run too, which makes shrinking possible.
@@ -279,6 +279,13 @@ def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
     return undo
 
 
+def _slow_down_stops(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
+    """Make services slow to stop. `detail` has the time in ms for each resource, in the order of the configuration."""
+    keys = [(group.name, resource.name) for group in world.config.groups for resource in group.resources]
+    for key, stop_ms in zip(keys, fault.detail.split(), strict=True):
+        machine.agents[key] = AgentBehavior(stop_ns=int(stop_ms) * MS)
+
+
 def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """Run the operator command in `detail`, "VERB [GROUP]". "fence" is skipped while the peer is powered on."""
     verb, _, group = fault.detail.partition(" ")
@@ -309,5 +316,6 @@ INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] =
     "address": _remove_addresses,
     "service": _kill_services,
     "agent": _break_agents,
+    "slow-stop": _slow_down_stops,
     "command": _run_command,
 }

@@ -1,16 +1,18 @@
 """Random runs of clusters with three to seven nodes, which decide ownership by majority.
 
-A run injects faults, repairs everything, and then requires one owner for each group. A seed reproduces it to the
+`draw_majority_plan` draws a `RunPlan` from a seed, with faults from the catalog in `faults`. `run_majority_plan`
+injects them, repairs everything, and then requires one owner for each group. The plan reproduces a run to the
 nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
 from functools import partial
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.model.config import (
     MS,
@@ -18,17 +20,53 @@ from hbcore.model.config import (
     ClusterConfig,
     Timing,
 )
-from hbcore.sim.cluster.daemon import GATEWAY_MAC, AgentBehavior
+from hbcore.sim import faults
+from hbcore.sim.cluster.daemon import GATEWAY_MAC
 from hbcore.sim.cluster.drbd import recovery_limit_ns
 from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.network import find_service_interface
 from hbcore.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
+from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.invariants.checker import OwnerOverlap, Violation
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.invariants.outages import SimOutage
 from hbcore.sim.rng import RandomStream
+from hbcore.sim.scenario import RunPlan
 
 FAULT_PHASE_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
 MEASURE_INTERVAL_S = 0.01
+# The relative frequency of each kind of fault. A switch failure is drawn separately.
+FAULT_WEIGHTS = {
+    "power": 3.0,
+    "cut-heartbeats": 3.0,
+    "partition": 1.5,
+    "freeze": 2.0,
+    "hang": 1.0,
+    "pause": 0.5,
+    "kill-daemon": 1.0,
+    "kill-pulse": 1.0,
+    "shutdown": 1.0,
+    "ping": 1.5,
+    "interface": 2.0,
+    "firewall": 1.5,
+    "disk": 1.0,
+    "slow-stop": 1.0,
+}
+_DRBD_FAULT_WEIGHTS = {"replication": 3.0}
+# The shortest and longest duration by kind. The other kinds are instantaneous, or last until the final repair.
+_DURATIONS_MS = {
+    "power": (50, 6_000),
+    "cut-heartbeats": (50, 6_000),
+    "partition": (50, 6_000),
+    "freeze": (10, 4_000),
+    "hang": (500, 8_000),  # after 5 s, pulse releases the non-exclusive groups
+    "pause": (10, 3_000),
+    "shutdown": (500, 5_000),
+    "ping": (50, 6_000),
+    "interface": (500, 12_000),  # possibly longer than the grace period
+    "firewall": (500, 12_000),
+    "replication": (500, 12_000),
+}
 
 
 class MajorityRunResult(Struct):
@@ -53,40 +91,99 @@ class MajorityRunResult(Struct):
     overlaps: tuple[OwnerOverlap, ...] = ()
 
 
-def run_cluster(
-    config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None, *, drbd_protected: bool = True
-) -> MajorityRunResult:
-    """Run a cluster with random boot times, clock drift and up to nine faults, then repair and verify it.
-
-    `on_start` is called with the world before the run begins. `drbd_protected` is as in `scenario.RunPlan`.
-    """
+def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
+    """Draw boot times, clock errors, noise and up to nine faults for a cluster."""
     time_scale = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
     rng = RandomStream(seed, "trial", time_scale)
-    checker = MajorityChecker()
     ppm = tuple(rng.uniform(-500, 500) for _ in config.nodes)
-    world = SimWorld(
-        config, checker, seed=seed, ppm=ppm, offset_ns=tuple(rng.duration_ns(0, 3_600_000) for _ in config.nodes)
-    )
-    world.configure_drbd(protected=drbd_protected)
+    offset_ns = tuple(rng.duration_ns(0, 3_600_000) for _ in config.nodes)
+    noise = NetworkNoise()
     if rng.chance(0.4):
-        world.noises[0] = NetworkNoise(rng.uniform(0, 0.05), rng.uniform(0, 0.05), rng.uniform(0, 5))
-    if not config.trusts_arp:
-        _answer_arp_from_table(world, RandomStream(seed, "arp table"))
-    if on_start is not None:
-        on_start(world)
-    for machine in world.machines:
-        world.schedule(rng.duration_ns(0, 300 if rng.chance(0.8) else 5_000), machine.boot)
+        noise = NetworkNoise(rng.uniform(0, 0.05), rng.uniform(0, 0.05), rng.uniform(0, 5))
+    boot_times_ns = tuple(rng.duration_ns(0, 300 if rng.chance(0.8) else 5_000) for _ in config.nodes)
+    specs: list[FaultSpec] = []
     for number in range(int(rng.uniform(0, 9))):
         fault_rng = RandomStream(seed, f"fault {number}", time_scale)
-        world.schedule(
-            int(2 * SECOND * time_scale) + fault_rng.duration_ns(0, 12_000),
-            partial(inject_random_fault, world, fault_rng),
-        )
+        specs += draw_fault(fault_rng, config, int(2 * SECOND * time_scale) + fault_rng.duration_ns(0, 12_000))
     switch_rng = RandomStream(seed, "switch", time_scale)
     if switch_rng.chance(0.4):
-        world.schedule(switch_rng.duration_ns(2_000, 14_000), partial(_fail_switch, world, switch_rng))
-    run_measured(world, int(FAULT_PHASE_NS * time_scale))
-    return repair_and_verify(world, checker, seed, int(SETTLE_NS * time_scale) + recovery_limit_ns(config))
+        specs += _draw_switch_failure(switch_rng, config)
+    return RunPlan(
+        seed,
+        config,
+        ppm=ppm,
+        offset_ns=offset_ns,
+        noise=noise,
+        boot_times_ns=boot_times_ns,
+        faults=tuple(sorted(specs, key=lambda fault: fault.at_ns)),
+        time_scale=time_scale,
+    )
+
+
+def draw_fault(rng: RandomStream, config: ClusterConfig, at_ns: int = 0) -> list[FaultSpec]:
+    """Draw one fault of a machine, a process or the network. A disk that is both slow and full takes two entries."""
+    names = sorted(config.nodes)  # the simulator numbers the nodes in this order
+    node = rng.choice(range(len(names)))
+    has_drbd = any(group.drbd_resources for group in config.groups)
+    kind = rng.weighted_choice(list((FAULT_WEIGHTS | _DRBD_FAULT_WEIGHTS if has_drbd else FAULT_WEIGHTS).items()))
+    fault = FaultSpec(at_ns, kind, node)
+    match kind:
+        case "cut-heartbeats":
+            fault = replace(fault, detail=" ".join(_draw_paths(rng, names[node], names)))
+        case "partition":
+            fault = replace(fault, detail=" ".join(name for name in names if rng.chance(0.5)))
+        case "ping":
+            fault = replace(fault, detail="" if rng.chance(0.3) else "one")
+        case "interface":
+            fault = replace(fault, device=find_service_interface(config), detail="silent")
+        case "disk":
+            slow = replace(fault, detail="slow", amount=rng.duration_ns(20, 400) // MS)
+            return [slow, replace(fault, detail="full")] if rng.chance(0.3) else [slow]
+        case "slow-stop":
+            stops_ms = (rng.duration_ns(500, 3_000) // MS for group in config.groups for _ in group.resources)
+            fault = replace(fault, detail=" ".join(map(str, stops_ms)))
+    if kind in _DURATIONS_MS:
+        fault = replace(fault, duration_ns=rng.duration_ns(*_DURATIONS_MS[kind]))
+    return [fault]
+
+
+def _draw_paths(rng: RandomStream, node: str, names: list[str]) -> Iterator[str]:
+    """Yield SOURCE>TARGET for the paths between a node and some of its peers, in one or both directions."""
+    for peer in names:
+        if peer != node and rng.chance(0.6):
+            if rng.chance(0.7):
+                yield f"{node}>{peer}"
+            if rng.chance(0.7):
+                yield f"{peer}>{node}"
+
+
+def _draw_switch_failure(rng: RandomStream, config: ClusterConfig) -> Iterator[FaultSpec]:
+    """Yield a failure of the switch, possibly for longer than the grace period. Its ports return one by one."""
+    at_ns = rng.duration_ns(2_000, 14_000)
+    outage_ns = rng.duration_ns(300, 7_000)
+    device = find_service_interface(config)
+    yield FaultSpec(at_ns, "switch", 0, device, outage_ns)
+    for node in range(len(config.nodes)):
+        yield FaultSpec(at_ns, "interface", node, device, outage_ns + rng.duration_ns(0, 1_000), detail="silent")
+
+
+def run_majority_plan(plan: RunPlan, *, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+    """Execute a plan, then repair and verify the cluster. `on_start` is called with the world before the run begins."""
+    checker = MajorityChecker()
+    world = SimWorld(plan.config, checker, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
+    world.configure_drbd(protected=plan.drbd_protected)
+    world.noises[0] = replace(plan.noise)
+    if not plan.config.trusts_arp:
+        _answer_arp_from_table(world, RandomStream(plan.seed, "arp table"))
+    if on_start is not None:
+        on_start(world)
+    for machine, boot_ns in zip(world.machines, plan.boot_times_ns, strict=True):
+        world.schedule(boot_ns, machine.boot)
+    for fault in plan.faults:
+        world.schedule(fault.at_ns, partial(_inject_if_applicable, world, fault))
+    run_measured(world, int(FAULT_PHASE_NS * plan.time_scale))
+    settle_ns = int(SETTLE_NS * plan.time_scale) + recovery_limit_ns(plan.config)
+    return repair_and_verify(world, checker, plan.seed, settle_ns)
 
 
 def _answer_arp_from_table(world: SimWorld, rng: RandomStream) -> None:
@@ -137,163 +234,29 @@ def run_measured(world: SimWorld, duration_ns: int) -> None:
 
 
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
-    machine = rng.choice(world.machines)
-    inject = rng.weighted_choice(list((FAULTS | DRBD_FAULTS if world.volumes else FAULTS).items()))
-    world.checker.count(f"fault {fault_kind(inject)}")
-    inject(world, machine, rng)
+    for fault in draw_fault(rng, world.config):
+        _inject_if_applicable(world, fault)
 
 
-def fault_kind(inject: Callable[..., None]) -> str:
-    """Return the name under which a fault is counted, which is its function's name: "slow-stop" for `_slow_stop`."""
-    return inject.__name__[1:].replace("_", "-")
+def _inject_if_applicable(world: SimWorld, fault: FaultSpec) -> None:
+    if _is_applicable(fault.kind, world.machines[fault.node]):
+        faults.inject(world, fault)
 
 
-def _power(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Power the machine off, and boot it later."""
-    if machine.powered:
-        machine.power_off()
-        world.schedule(rng.duration_ns(50, 6_000), lambda: None if machine.powered else machine.boot())
-
-
-def _cut_heartbeats(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Cut the heartbeats between the machine and some of its peers, in one or both directions."""
-    cut = world.network.heartbeats_cut
-    paths = set[tuple[str, int, int]]()
-    for other in machine.peers:
-        if rng.chance(0.6):
-            paths |= _heartbeat_paths(world, machine, other) if rng.chance(0.7) else set()
-            paths |= _heartbeat_paths(world, other, machine) if rng.chance(0.7) else set()
-    cut |= paths
-    world.schedule(rng.duration_ns(50, 6_000), lambda: cut.difference_update(paths))
-
-
-def _heartbeat_paths(world: SimWorld, source: SimMachine, target: SimMachine) -> set[tuple[str, int, int]]:
-    return {(device, source.index, target.index) for device in world.network.link_interfaces}
-
-
-def _partition(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Split the cluster into two partitions that do not receive each other's heartbeats."""
-    cut = world.network.heartbeats_cut
-    side = {node.index for node in world.machines if rng.chance(0.5)}
-    paths = {
-        path
-        for source in world.machines
-        for target in source.peers
-        if (source.index in side) != (target.index in side)
-        for path in _heartbeat_paths(world, source, target)
-    }
-    cut |= paths
-    world.schedule(rng.duration_ns(50, 6_000), lambda: cut.difference_update(paths))
-
-
-def _ping(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Make the ping node unreachable for this machine, or for all machines."""
-    cut = set(range(len(world.machines))) if rng.chance(0.3) else {machine.index}
-    world.network.pings_cut |= cut
-    world.schedule(rng.duration_ns(50, 6_000), lambda: world.network.pings_cut.difference_update(cut))
-
-
-def _freeze(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    if machine.awake:
-        machine.freeze()
-        world.schedule(rng.duration_ns(10, 4_000), lambda: machine.thaw() if machine.frozen else None)
-
-
-def _pause(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    if machine.powered and not machine.paused and not world.config.watchdog:  # a pause stops the watchdog too
-        machine.pause()
-        world.schedule(rng.duration_ns(10, 3_000), lambda: machine.resume() if machine.paused else None)
-
-
-def _hang(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Stop only the daemon. After 5 s, pulse releases its non-exclusive groups."""
-    if machine.awake and not machine.daemon_hung:
-        machine.hang_daemon()
-        world.schedule(rng.duration_ns(500, 8_000), lambda: machine.resume_daemon() if machine.daemon_hung else None)
-
-
-def _kill_daemon(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    if machine.awake:
-        machine.kill_daemon()
-
-
-def _kill_pulse(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    if machine.awake and machine.pulse is not None:
-        machine.kill_pulse()
-
-
-def _shutdown(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Shut hbcored down cleanly, and start it again later."""
-    if machine.awake and machine.pulse is not None:
-        machine.request_shutdown()
-        world.schedule(rng.duration_ns(500, 5_000), lambda: start_if_stopped(machine))
-
-
-def start_if_stopped(machine: SimMachine) -> None:
-    if machine.awake and machine.pulse is None and not machine.restart_pending:
-        machine.start_hbcored()
-
-
-def _unplug(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Fail the machine's switch port, possibly for longer than the grace period."""
-    port = machine.index, world.network.service_interface
-    world.network.interface_faults[port] = "silent"
-    world.schedule(rng.duration_ns(500, 12_000), partial(_restore_port, world, port))
-
-
-def _restore_port(world: SimWorld, port: tuple[int, str]) -> None:
-    world.network.interface_faults.pop(port, None)
-
-
-def _fail_switch(world: SimWorld, rng: RandomStream) -> None:
-    """Fail the ports of all machines, possibly for longer than the grace period. They return one by one."""
-    world.checker.count("fault switch")
-    outage_ns = rng.duration_ns(300, 7_000)
-    for machine in world.machines:
-        port = machine.index, world.network.service_interface
-        world.network.interface_faults[port] = "silent"
-        world.schedule(outage_ns + rng.duration_ns(0, 1_000), partial(_restore_port, world, port))
-
-
-def _firewall(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Drop all IP input on the machine, which can still send."""
-    world.network.firewalled.add(machine.index)
-    world.schedule(rng.duration_ns(500, 12_000), lambda: world.network.firewalled.discard(machine.index))
-
-
-def _disk(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Make the state disk slow, and possibly full."""
-    machine.disk_latency_ns, machine.disk_full = rng.duration_ns(20, 400), rng.chance(0.3)
-
-
-def _slow_stop(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Make services take up to several seconds to stop."""
-    for group in world.config.groups:
-        for resource in group.resources:
-            machine.agents[group.name, resource.name] = AgentBehavior(stop_ns=rng.duration_ns(500, 3_000))
-
-
-def _replication(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    world.schedule(rng.duration_ns(500, 12_000), world.network.cut_replication())
-
-
-FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
-    _power: 3.0,
-    _cut_heartbeats: 3.0,
-    _partition: 1.5,
-    _freeze: 2.0,
-    _hang: 1.0,
-    _pause: 0.5,
-    _kill_daemon: 1.0,
-    _kill_pulse: 1.0,
-    _shutdown: 1.0,
-    _ping: 1.5,
-    _unplug: 2.0,
-    _firewall: 1.5,
-    _disk: 1.0,
-    _slow_stop: 1.0,
-}
-DRBD_FAULTS = {_replication: 3.0}
+def _is_applicable(kind: str, machine: SimMachine) -> bool:
+    """False if the fault's target is not running, since the fault's end would revive what something else stopped."""
+    match kind:
+        case "power":
+            return machine.powered
+        case "pause":  # it would stop the watchdog too
+            return machine.powered and not machine.paused and not machine.world.config.watchdog
+        case "freeze" | "kill-daemon":
+            return machine.awake
+        case "hang":
+            return machine.awake and not machine.daemon_hung
+        case "kill-pulse" | "shutdown":
+            return machine.awake and machine.pulse is not None
+    return True
 
 
 def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:

@@ -5,7 +5,8 @@ The injectors follow the conventions described in `hbcore.sim.faults`.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import itertools
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,7 +25,7 @@ Undo = Callable[[], None]
 
 
 def _cut_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """Drop heartbeats on one link. `detail` is "to" (this node to its peer), "from" (the reverse) or "both"."""
+    """Drop heartbeats on one link of a pair. `detail` is "to" (this node to its peer), "from" or "both"."""
     outbound = (fault.device, machine.index, 1 - machine.index)
     inbound = (fault.device, 1 - machine.index, machine.index)
     paths = {"to": {outbound}, "from": {inbound}}.get(fault.detail, {outbound, inbound})
@@ -33,9 +34,33 @@ def _cut_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> U
 
 
 def _cut_all_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    paths = {(device, source, 1 - source) for device in world.network.link_interfaces for source in (0, 1)}
+    return _cut_on_all_links(world, itertools.permutations(range(len(world.machines)), 2))
+
+
+def _cut_paths(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    """Drop heartbeats between some nodes. Each word of `detail` is SOURCE>TARGET."""
+    index_of = {node.name: node.index for node in world.machines}
+    paths = (word.split(">") for word in fault.detail.split())
+    return _cut_on_all_links(world, ((index_of[source], index_of[target]) for source, target in paths))
+
+
+def _partition(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    """Drop heartbeats between the nodes named in `detail` and all others."""
+    side = {node.index for node in world.machines if node.name in fault.detail.split()}
+    pairs = itertools.permutations(range(len(world.machines)), 2)
+    return _cut_on_all_links(world, (pair for pair in pairs if len(side.intersection(pair)) == 1))
+
+
+def _cut_on_all_links(world: SimWorld, pairs: Iterable[tuple[int, int]]) -> Undo:
+    paths = {(device, source, target) for source, target in pairs for device in world.network.link_interfaces}
     world.network.heartbeats_cut |= paths
     return lambda: world.network.heartbeats_cut.difference_update(paths)
+
+
+def _drop_input(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    """Drop all IP input on the machine, which can still send."""
+    world.network.firewalled.add(machine.index)
+    return lambda: world.network.firewalled.discard(machine.index)
 
 
 def _fail_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
@@ -149,6 +174,9 @@ def _replay_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -
 INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] = {
     "heartbeats": _cut_heartbeats,
     "all-heartbeats": _cut_all_heartbeats,
+    "cut-heartbeats": _cut_paths,
+    "partition": _partition,
+    "firewall": _drop_input,
     "interface": _fail_interface,
     "flap": _flap_interface,
     "switch": _fail_switch,

@@ -38,7 +38,10 @@ SERVICE_INTERFACE, HEARTBEAT_INTERFACE = "eth0", "eth1"
 
 
 class RunPlan(Struct, frozen=True):
-    """Everything that determines a two-node run. Pairs have one value per machine.
+    """Everything that determines a run. The clock errors, boot times and pairs have one value per machine.
+
+    A run with majority voting ignores `has_neighbors`, `supports_guard`, `disk_latency_ns`, `agent` and
+    `check_accuracy`, and has its own `duration_ns` and `repair_ns`.
 
     Attributes:
         ppm: Clock drift, in parts per million.
@@ -54,12 +57,12 @@ class RunPlan(Struct, frozen=True):
 
     seed: int
     config: ClusterConfig
-    ppm: tuple[float, float] = (0.0, 0.0)
-    offset_ns: tuple[int, int] = (0, 0)
+    ppm: tuple[float, ...] = (0.0, 0.0)
+    offset_ns: tuple[int, ...] = (0, 0)
     noise: NetworkNoise = field(default_factory=NetworkNoise)
     has_neighbors: bool = False
     supports_guard: tuple[bool, bool] = (True, True)
-    boot_times_ns: tuple[int, int] = (0, 0)
+    boot_times_ns: tuple[int, ...] = (0, 0)
     disk_latency_ns: tuple[int, int] = (MS, MS)
     agent: AgentBehavior = field(default_factory=AgentBehavior)
     faults: tuple[FaultSpec, ...] = ()

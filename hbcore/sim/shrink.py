@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from hbcore.model.config import MS
 from hbcore.sim.cluster.world import NetworkNoise
 from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.majority_scenario import run_majority_plan
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import RunPlan
 
@@ -18,7 +19,7 @@ MAX_SHRINK_RUNS = 400
 
 def first_violation(plan: RunPlan) -> str:
     """Run the plan and return the name of the first violated invariant, or ""."""
-    result = run_plan(plan, fail_fast=True)
+    result = run_majority_plan(plan) if plan.config.uses_majority else run_plan(plan, fail_fast=True)
     return result.violations[0].invariant if result.violations else ""
 
 
@@ -69,10 +70,11 @@ def _simpler_plans(plan: RunPlan) -> Iterator[RunPlan]:
         size //= 2
     if plan.noise != NetworkNoise():
         yield replace(plan, noise=NetworkNoise())
+    zeros = (0,) * len(plan.config.nodes)
     for simplified in (
-        replace(plan, ppm=(0.0, 0.0)),
-        replace(plan, offset_ns=(0, 0)),
-        replace(plan, boot_times_ns=(0, 0)),
+        replace(plan, ppm=zeros),
+        replace(plan, offset_ns=zeros),
+        replace(plan, boot_times_ns=zeros),
         replace(plan, supports_guard=(True, True)),
         replace(plan, disk_latency_ns=(MS, MS)),
         replace(plan, has_neighbors=False),

@@ -1,9 +1,9 @@
-"""Run one seed of the two-node simulator and print its faults and violations.
+"""Run one seed of the simulator and print its faults and violations.
 
-    python -m tests.sim SEED [--shrink] [--all]
+    python -m tests.sim SEED [--majority] [--shrink] [--all]
 
-`--shrink` first reduces the plan to the shortest one that fails in the same way. `--all` prints the whole event log,
-even if no invariant was violated.
+`--majority` draws three to seven nodes instead of two. `--shrink` first reduces the plan to the shortest one that fails
+in the same way. `--all` prints the whole event log, even if no invariant was violated.
 """
 
 from __future__ import annotations
@@ -12,22 +12,25 @@ import argparse
 
 from hbcore.admin.drill import transcript
 from hbcore.sim.cluster.world import SimLogEntry, SimWorld
+from hbcore.sim.majority_scenario import run_majority_plan
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import draw_plan
 from hbcore.sim.shrink import shrink_plan
+from tests.sim.scenarios import random_cluster
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.sim", description=__doc__)
     parser.add_argument("seed", type=int)
+    parser.add_argument("--majority", action="store_true")
     parser.add_argument("--shrink", action="store_true")
     parser.add_argument("--all", action="store_true")
     options = parser.parse_args()
-    seed_plan = draw_plan(options.seed)
+    seed_plan = random_cluster.draw_plan(options.seed) if options.majority else draw_plan(options.seed)
     if options.shrink:
         seed_plan = shrink_plan(seed_plan)
     worlds: list[SimWorld] = []
-    result = run_plan(seed_plan, on_start=worlds.append)
+    result = (run_majority_plan if options.majority else run_plan)(seed_plan, on_start=worlds.append)
     config = seed_plan.config
     print(f"groups {[(g.name, g.prefer) for g in config.groups]} links {[link.device for link in config.links]}")
     print(f"ping {config.pings} deadtime {config.timing.deadtime_ns // 10**6} ms, failback {config.auto_failback}")

@@ -16,7 +16,7 @@ from hbcore.history.recorder import split_by_file
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.model.effects import Effect
 from hbcore.model.events import Event
-from hbcore.sim.majority_scenario import run_cluster
+from hbcore.sim.majority_scenario import draw_majority_plan, run_majority_plan
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import draw_plan
 from tests.support.sim.configs import build_cluster, with_fence_devices
@@ -66,7 +66,5 @@ def test_two_node_run_replays_identically_from_checkpoints(seed: int, tmp_path: 
 
 @pytest.mark.parametrize("nodes", (3, 5))
 def test_majority_run_replays_identically_from_checkpoints(nodes: int, tmp_path: Path) -> None:
-    assert_replay_is_identical(
-        lambda: run_cluster(with_fence_devices(build_cluster(nodes, groups=2, exclusive_groups=1)), nodes),
-        tmp_path / "it.gz",
-    )
+    plan = draw_majority_plan(nodes, with_fence_devices(build_cluster(nodes, groups=2, exclusive_groups=1)))
+    assert_replay_is_identical(lambda: run_majority_plan(plan), tmp_path / "it.gz")

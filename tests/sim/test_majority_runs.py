@@ -8,10 +8,15 @@ from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 
 import pytest
+from msgspec.structs import replace
 
-from hbcore.sim import majority_scenario
-from hbcore.sim.majority_scenario import FAULTS, MajorityRunResult
+from hbcore.engine.state import EngineState
+from hbcore.model.config import SECOND
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.majority_scenario import FAULT_WEIGHTS, MajorityRunResult, draw_majority_plan
+from hbcore.sim.shrink import first_violation, shrink_plan
 from tests.sim.scenarios import membership_scenario, random_cluster
+from tests.support.sim.configs import build_cluster
 
 
 @pytest.mark.timeout(1800)
@@ -24,7 +29,7 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
 ) -> None:
     """The "changes" variant also adds and removes nodes.
 
-    `python -m tests.sim.scenarios.random_cluster SEED` replays one run.
+    `python -m tests.sim SEED --majority` replays one run.
     """
     counts = Counter[str]()
     violations = list[str]()
@@ -36,8 +41,19 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
             ]
     assert violations == []
     assert play is random_cluster.run_seed or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
-    fault_names = [majority_scenario.fault_kind(kind) for kind in FAULTS]
+    fault_names = list(FAULT_WEIGHTS)
     fault_names += ["switch"] if play is random_cluster.run_seed else []
     assert runs < 100 or all(
         counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in fault_names
     ), counts
+
+
+@pytest.mark.slow
+def test_failing_majority_run_is_reduced_to_the_fault_that_matters(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a broken quorum rule, a partition gives the group two owners."""
+    monkeypatch.setattr(EngineState, "majority", property(lambda _: 1))
+    partition = FaultSpec(8 * SECOND, "partition", duration_ns=6 * SECOND, detail="node1")
+    faults = (FaultSpec(3 * SECOND, "kill-daemon", 2), partition, FaultSpec(9 * SECOND, "ping", duration_ns=SECOND))
+    plan = replace(draw_majority_plan(0, replace(build_cluster(3), trusts_arp=False)), faults=faults)
+    assert first_violation(plan) == "S1"
+    assert shrink_plan(plan).faults == (partition,)

@@ -35,9 +35,9 @@ from hbcore.messages.text_width import display_width
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.world import START_TIME_NS
 from hbcore.sim.invariants.replication import LOST_WRITES, SPLIT_BRAINS
-from hbcore.sim.majority_scenario import MajorityRunResult, run_cluster
+from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
 from hbcore.sim.run import TwoNodeRunResult, run_plan
-from hbcore.sim.scenario import draw_plan
+from hbcore.sim.scenario import RunPlan, draw_plan
 from hbcore.sim.shrink import MAX_SHRINK_RUNS, shrink_plan
 
 NICE = 19
@@ -45,6 +45,15 @@ MAX_SEEDS = 1_000_000
 MAX_FAILURES_SHOWN = 3
 MAX_TRANSCRIPT_LINES = 40
 _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
+
+RunResult = TwoNodeRunResult | MajorityRunResult
+
+
+class FailedRun(Struct, frozen=True):
+    """A run that violated an invariant, with the plan that reproduces it."""
+
+    plan: RunPlan
+    result: RunResult
 
 
 class DrillTotals(Struct):
@@ -69,10 +78,10 @@ class DrillTotals(Struct):
     outages_ms: dict[str, list[float]] = field(default_factory=dict)
     open_outages: Counter[str] = field(default_factory=Counter)
     overlaps_ms: dict[str, list[float]] = field(default_factory=dict)
-    failed_runs: list[TwoNodeRunResult | MajorityRunResult] = field(default_factory=list)
+    failed_runs: list[RunResult] = field(default_factory=list)
     settle_limit_ns: int = 0
 
-    def add(self, result: TwoNodeRunResult | MajorityRunResult) -> None:
+    def add(self, result: RunResult) -> None:
         self.runs += 1
         self.simulated_ns += result.duration_ns
         self.heal_ns = result.repair_ns
@@ -110,7 +119,7 @@ def drill(invocation: Invocation, seeds: int) -> int:
     started = time.monotonic()
     elapsed_s = 0.0
     totals = DrillTotals()
-    examples: list[TwoNodeRunResult | MajorityRunResult] = []
+    examples: list[FailedRun] = []
     exit_code = 0
     try:
         _print_status_line(_format_progress(totals, seeds, elapsed_s))
@@ -119,11 +128,12 @@ def drill(invocation: Invocation, seeds: int) -> int:
             elapsed_s = time.monotonic() - started
             _print_status_line(_format_progress(totals, seeds, elapsed_s))
         for result in totals.failed_runs[:MAX_FAILURES_SHOWN]:
-            examples.append(_shrink_run(result))
+            examples.append(_shrink_run(FailedRun(_draw_plan(result.seed, setup), result)))
     except KeyboardInterrupt:
         exit_code = _EXIT_INTERRUPTED
     _print_status_line("")
-    examples += totals.failed_runs[len(examples) : MAX_FAILURES_SHOWN]
+    for result in totals.failed_runs[len(examples) : MAX_FAILURES_SHOWN]:
+        examples.append(FailedRun(_draw_plan(result.seed, setup), result))
     speed = _compute_speed(totals, elapsed_s)
     if invocation.json:
         print_json({"requested_runs": seeds, **_to_json(setup, totals, examples, speed)})
@@ -132,7 +142,7 @@ def drill(invocation: Invocation, seeds: int) -> int:
     return 1 if totals.failed_runs else exit_code
 
 
-def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
+def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[RunResult]:
     """Yield the result of each seed in order of completion. Raise ControlError if a worker process dies."""
     context = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)), context, _init_worker) as pool:
@@ -152,28 +162,30 @@ def _init_worker() -> None:
     die_with_parent()
 
 
-def _run_seed(seed: int, setup: DrillSetup) -> TwoNodeRunResult | MajorityRunResult:
+def _draw_plan(seed: int, setup: DrillSetup) -> RunPlan:
     if setup.config.uses_majority:
-        return run_cluster(setup.config, seed, drbd_protected=setup.drbd_protected)
-    plan = replace(draw_plan(seed, setup.config, setup.guard_capable), drbd_protected=setup.drbd_protected)
-    return run_plan(plan, measure_outages=True)
+        plan = draw_majority_plan(seed, setup.config)
+    else:
+        plan = draw_plan(seed, setup.config, setup.guard_capable)
+    return replace(plan, drbd_protected=setup.drbd_protected)
 
 
-def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
-    """Reduce a failed simulation run to the fewest faults that still make it violate an invariant.
+def _run_seed(seed: int, setup: DrillSetup) -> RunResult:
+    plan = _draw_plan(seed, setup)
+    return run_majority_plan(plan) if plan.config.uses_majority else run_plan(plan, measure_outages=True)
 
-    `result` is returned unchanged if it cannot be reduced, or if it is not a two-node run.
-    """
-    if isinstance(result, MajorityRunResult):
-        return result
-    seed = result.seed
-    shrunk = shrink_plan(
-        result.plan,
+
+def _shrink_run(run: FailedRun) -> FailedRun:
+    """Reduce a failed run to the fewest faults that still make it violate an invariant, or return it unchanged."""
+    plan = shrink_plan(
+        run.plan,
         on_progress=lambda tried: _print_status_line(
-            format_message("drill-minimizing", seed=seed, tried=tried, max=MAX_SHRINK_RUNS)
+            format_message("drill-minimizing", seed=run.plan.seed, tried=tried, max=MAX_SHRINK_RUNS)
         ),
     )
-    return result if shrunk == result.plan else run_plan(shrunk)
+    if plan == run.plan:
+        return run
+    return FailedRun(plan, run_majority_plan(plan) if plan.config.uses_majority else run_plan(plan))
 
 
 def _format_progress(totals: DrillTotals, seeds: int, elapsed_s: float) -> str:
@@ -202,7 +214,7 @@ def _print_status_line(text: str) -> None:
 
 
 def _format_report(
-    setup: DrillSetup, totals: DrillTotals, examples: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+    setup: DrillSetup, totals: DrillTotals, examples: Sequence[FailedRun], speed: float
 ) -> Iterator[str]:
     config = setup.config
     timing = config.timing
@@ -248,8 +260,8 @@ def _format_report(
         yield format_message("drill-stale-data", lost=lost, split=split)
     elif not totals.overlaps_ms:
         yield format_message("drill-no-gaps")
-    for result in examples:
-        yield from _format_failed_run(result, config.display_names)
+    for example in examples:
+        yield from _format_failed_run(example.result, config.display_names)
 
 
 def _format_recoveries(setup: DrillSetup, totals: DrillTotals) -> Iterator[str]:
@@ -294,7 +306,7 @@ def _format_histogram(durations_ms: Sequence[float]) -> Iterator[str]:
         low = int(high) if high != math.inf else low
 
 
-def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult, display_names: Mapping[str, str]) -> Iterator[str]:
+def _format_failed_run(result: RunResult, display_names: Mapping[str, str]) -> Iterator[str]:
     """Yield a failed run's transcript up to its first violation: all faults, and the latest events."""
     yield ""
     yield format_message(
@@ -322,9 +334,7 @@ def _format_long_duration(seconds: int) -> str:
     return f"{seconds / 60:.0f} min" if seconds < 3600 else f"{seconds / 3600:.1f} h"
 
 
-def _to_json(
-    setup: DrillSetup, totals: DrillTotals, examples: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
-) -> dict[str, Any]:
+def _to_json(setup: DrillSetup, totals: DrillTotals, examples: Sequence[FailedRun], speed: float) -> dict[str, Any]:
     return {
         "cluster": setup.config.cluster,
         "assumptions": [{"code": code, "text": format_message(code, **dict(args))} for code, args in setup.assumptions],
@@ -352,10 +362,6 @@ def _to_json(
             for violation in result.violations[:1]
         ],
         "shortest": [
-            {
-                "seed": example.seed,
-                "faults": list(transcript.format_faults(example.plan)) if isinstance(example, TwoNodeRunResult) else [],
-            }
-            for example in examples
+            {"seed": example.plan.seed, "faults": list(transcript.format_faults(example.plan))} for example in examples
         ],
     }

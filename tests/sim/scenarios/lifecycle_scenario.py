@@ -51,7 +51,7 @@ from hbcore.sim.majority_scenario import MajorityRunResult, repair_all
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
-from tests.sim.scenarios.printing import print_run
+from tests.sim.scenarios.printing import fault_kind, print_run
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_hooks, with_ping_node
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
@@ -598,7 +598,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     for stream, faults in streams:
         fault_rng = RandomStream(seed, stream)
         fault = fault_rng.weighted_choice(list(faults.items()))
-        world.checker.count(f"fault {majority_scenario.fault_kind(fault)}")
+        world.checker.count(f"fault {fault_kind(fault)}")
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )

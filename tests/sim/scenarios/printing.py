@@ -1,4 +1,4 @@
-"""Print one run of a scenario, for the `__main__` block of its module."""
+"""Name a scenario's own faults, and print one of its runs."""
 
 from __future__ import annotations
 
@@ -10,6 +10,11 @@ from hbcore.model.config import (
 )
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.majority_scenario import MajorityRunResult
+
+
+def fault_kind(inject: Callable[..., None]) -> str:
+    """Return the name under which a fault is counted, from its function: "lone-survivor" for `_lone_survivor`."""
+    return inject.__name__[1:].replace("_", "-")
 
 
 def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], MajorityRunResult]) -> None:

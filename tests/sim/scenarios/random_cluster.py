@@ -1,6 +1,6 @@
 """Random clusters of three to seven nodes, under the faults of `hbcore.sim.majority_scenario`.
 
-`python -m tests.sim.scenarios.random_cluster SEED` prints one run.
+`python -m tests.sim SEED --majority [--shrink]` prints one run.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from hbcore.model.config import (
     RELATIONS,
 )
 from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.majority_scenario import MajorityRunResult, run_cluster
+from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
 from hbcore.sim.rng import RandomStream
-from tests.sim.scenarios.printing import print_run
+from hbcore.sim.scenario import RunPlan
 from tests.support.sim.configs import (
     build_cluster,
     with_constraint,
@@ -26,8 +26,8 @@ from tests.support.sim.configs import (
 )
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
-    """Draw a cluster from the seed and run it with `run_cluster`. `size` overrides the number of nodes."""
+def draw_plan(seed: int, size: int = 0) -> RunPlan:
+    """Draw a cluster and its faults from the seed. `size` overrides the number of nodes."""
     rng = RandomStream(seed, "many")
     nodes = size or int(rng.uniform(3, 8))
     groups = int(rng.uniform(1, 4))
@@ -43,8 +43,8 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     if constraint_rng.chance(0.3):
         config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
     config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
-    return run_cluster(config, seed, on_start)
+    return draw_majority_plan(seed, config)
 
 
-if __name__ == "__main__":
-    print_run(run_seed)
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
+    return run_majority_plan(draw_plan(seed, size), on_start=on_start)

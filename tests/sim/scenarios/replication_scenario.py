@@ -37,10 +37,10 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import MajorityRunResult, fault_kind
+from hbcore.sim.majority_scenario import MajorityRunResult
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.scenario import with_drbd
-from tests.sim.scenarios.printing import print_run
+from tests.sim.scenarios.printing import fault_kind, print_run
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 6 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
@@ -343,7 +343,8 @@ def _end_overrides(world: SimWorld) -> bool:
     """Start hbcored, and end standby and maintenance. Return True if a group is still in maintenance."""
     in_maintenance = False
     for machine in world.machines:
-        majority_scenario.start_if_stopped(machine)
+        if machine.awake and machine.pulse is None and not machine.restart_pending:
+            machine.start_hbcored()
         if machine.engine is None:
             continue
         state = machine.engine.state
