@@ -6,12 +6,14 @@ import json
 import re
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from hbcore.admin.install import components
 from hbcore.cli import hbctl
+from scripts.package import to_package_version
 from tests.support.command_lines import parse_command_line
 from tests.support.paths import ROOT
 
@@ -37,6 +39,15 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
         "system reload",
         "system install compat",
     }
+
+
+@pytest.mark.needs("dpkg-deb")
+def test_release_candidate_sorts_before_its_release() -> None:
+    versions = [
+        to_package_version(version) for version in ("1.0.0rc1", "1.0.0rc1+4000", "1.0.0rc2", "1.0.0", "1.0.0+1")
+    ]
+    for older, newer in pairwise(versions):
+        subprocess.run(["dpkg", "--compare-versions", older, "lt", newer], check=True)
 
 
 def test_lock_file_does_not_depend_on_the_python_version() -> None:
