@@ -10,7 +10,6 @@ from concurrent.futures import ProcessPoolExecutor
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.majority_scenario import FAULT_WEIGHTS, MajorityRunResult, draw_majority_plan
@@ -49,11 +48,12 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
 
 
 @pytest.mark.slow
-def test_failing_majority_run_is_reduced_to_the_fault_that_matters(monkeypatch: pytest.MonkeyPatch) -> None:
-    """With a broken quorum rule, a partition gives the group two owners."""
-    monkeypatch.setattr(EngineState, "majority", property(lambda _: 1))
-    partition = FaultSpec(8 * SECOND, "partition", duration_ns=6 * SECOND, detail="node1")
-    faults = (FaultSpec(3 * SECOND, "kill-daemon", 2), partition, FaultSpec(9 * SECOND, "ping", duration_ns=SECOND))
-    plan = replace(draw_majority_plan(0, replace(build_cluster(3), trusts_arp=False)), faults=faults)
-    assert first_violation(plan) == "S1"
-    assert shrink_plan(plan).faults == (partition,)
+def test_failing_majority_run_is_reduced_to_the_fault_that_matters() -> None:
+    """The final repair does not undo an operator's stop, so the group has no owner in the end."""
+    stop = FaultSpec(8 * SECOND, "command", detail="group-stop httpd0")
+    partition = FaultSpec(10 * SECOND, "partition", duration_ns=SECOND, detail="node1")
+    plan = draw_majority_plan(0, build_cluster(3))
+    plan = replace(plan, faults=(FaultSpec(3 * SECOND, "kill-daemon", 2), stop, partition))
+    assert first_violation(plan) == "L1"
+    shrunk = shrink_plan(plan)
+    assert (shrunk.faults, shrunk.boot_times_ns) == ((stop,), (0, 0, 0))

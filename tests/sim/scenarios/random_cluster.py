@@ -13,6 +13,7 @@ from hbcore.model.config import (
     RELATIONS,
 )
 from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.scenario import RunPlan
@@ -43,7 +44,13 @@ def draw_plan(seed: int, size: int = 0) -> RunPlan:
     if constraint_rng.chance(0.3):
         config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
     config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
-    return draw_majority_plan(seed, config)
+    plan = draw_majority_plan(seed, config)
+    pause_rng = RandomStream(seed, "pause")  # the plan's own pauses are rare, and skipped with a watchdog
+    if not config.watchdog and pause_rng.chance(0.1):
+        node = pause_rng.choice(range(nodes))
+        pause = FaultSpec(pause_rng.duration_ns(2_000, 14_000), "pause", node, "", pause_rng.duration_ns(10, 3_000))
+        plan = replace(plan, faults=tuple(sorted((*plan.faults, pause), key=lambda fault: fault.at_ns)))
+    return plan
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
