@@ -128,9 +128,9 @@ def test_engine_and_model_import_only_msgspec_and_pure_stdlib_modules(package: s
     )
 
 
-def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
+def test_messages_package_imports_only_itself_durations_and_the_stdlib() -> None:
     trace = probe("hbcore.messages")
-    assert {name for name in trace.loaded if name.startswith("hbcore.")} == set(trace.imported)
+    assert {name for name in trace.loaded if name.startswith("hbcore.")} == {*trace.imported, "hbcore.duration"}
     assert third_party_modules(trace) == set()
 
 
@@ -138,7 +138,7 @@ def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
 def test_low_level_packages_load_only_the_model(room: str) -> None:
     trace = probe(f"hbcore.{room}")
     packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
-    assert packages <= {room, "model", "paths", "redact"}
+    assert packages <= {room, "model", "duration", "group_options", "paths", "redact"}
 
 
 def test_hbcore_loads_no_tui_or_ssh_library() -> None:
@@ -157,7 +157,14 @@ def test_only_one_module_imports_paramiko() -> None:
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     trace = probe(package, *SETUP_SCREENS)
     core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
-    assert {name.split(".")[1] for name in core_modules} <= {"api", "messages", "paths", "redact"}
+    assert {name.split(".")[1] for name in core_modules} <= {
+        "api",
+        "messages",
+        "duration",
+        "group_options",
+        "paths",
+        "redact",
+    }
     assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
     assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}

@@ -8,6 +8,9 @@ from collections.abc import AsyncIterator
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.client import peer_sessions
+from hbcore.api.client.connection import connect
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.alert import AddAlertRecipient
 from hbtui.data.store import StatusSource
@@ -116,3 +119,22 @@ async def test_changed_key_of_a_node_is_not_bypassed_through_its_address(
         await node1.aclose()
         await tui.shows("UNKNOWN")
         assert get_peer(tui).status is None and tui.app.screen is tui.app.dashboard
+
+
+async def test_status_over_ssh_finds_a_split_brain_that_the_daemons_cannot_see(
+    place: SshNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HBCORE_REMOTE", f"{HBCTL} --socket {place.dir}/$(echo $SSH_CONNECTION | cut -d' ' -f3)")
+    place.write_ssh_config(f"Host node2\n  HostName 127.0.0.2\n  Port {place.port}")
+    place.known_hosts.write_text(f"[127.0.0.*]:{place.port} {(place.dir / 'host.pub').read_text()}")
+    monkeypatch.setattr(peer_sessions, "REPLY_TIMEOUT_S", 60.0)
+    monkeypatch.setattr(peer_sessions, "COMPARE_TIMEOUT_S", 60.0)
+    base = shop_status(2, 1)
+    async with contextlib.AsyncExitStack() as stack:
+        for number, own in enumerate(base.nodes, 1):
+            nodes = [replace(node, contact="self" if node is own else "lost") for node in base.nodes]
+            status = replace(base, node=own.name, nodes=nodes, groups=[replace(base.groups[0], node=own.name)])
+            await stack.enter_async_context(serving(FakeCluster(status), place.dir / f"127.0.0.{number}"))
+        client = await stack.enter_async_context(connect("node1", tool="hbctl"))
+        view = await peer_sessions.fetch_cluster_view(client, "node1", "hbctl", compare=False)
+    assert evaluate_health(view).state == "critical"
