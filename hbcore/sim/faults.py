@@ -289,9 +289,11 @@ def _slow_down_stops(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> 
 def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """Run the operator command in `detail`, "VERB [GROUP]". "fence" is skipped while the peer is powered on."""
     verb, _, group = fault.detail.partition(" ")
-    if verb == "fence" and machine.peer.powered:
-        return
-    node = {"standby": machine.name, "online": machine.name, "fence": machine.peer.name}.get(verb, "")
+    node = machine.name if verb in ("standby", "online") else ""
+    if verb == "fence":
+        if machine.peer.powered:
+            return
+        node = machine.peer.name
     refused = machine.run_command(verb, node, group)
     world.checker.count("commands refused" if refused else f"command {verb}")
 
