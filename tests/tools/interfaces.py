@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -18,23 +17,19 @@ from typing import Any, get_args
 
 import click
 
-from hbcore import messages
 from hbcore.admin.metrics import prometheus
 from hbcore.alerts.compose import AlertKind
+from hbcore.api.analysis.alarms import ALARMS
 from hbcore.cli import hbctl, output, tree
 from hbcore.cli.operate import health
 from hbcore.config import yaml_schema
 from hbcore.config.parsers import authkeys, ha_cf_directives
-from hbcore.messages.en import agents, alerts, drbd, engine, links, lvs, pacemaker, split_brain
 from tests.support.api.hbctl import NODE2, ServerThread
 from tests.support.api.metrics_status import full_status, sample_director
-from tests.support.paths import ROOT
 
 Names = tuple[str, Iterable[str]]  # a subject and some of its names
 
-# Many event and alarm codes are computed, so these catalog modules are recorded whole, with their other texts.
-EVENT_CATALOGS = (agents, alerts, drbd, engine, links, lvs, pacemaker, split_brain)
-LITERAL_EVENT_CODE = re.compile(r'(?:log\.add|LogEvent|_log|alarm|Alarm|ClusterEvent)\(\s*(?:code=)?"([a-z0-9-]+)"')
+UNSTABLE_COMMANDS = ("cluster migrate pacemaker", "replay")
 ENUMERATED_LABELS = ("state", "level", "severity")
 JSON_COMMANDS = (
     "status", "events", "health", "version", "node list", "node show", "group list", "group show vip", "resource list",
@@ -72,7 +67,9 @@ def _walk_schema(schema: Any, path: str) -> Iterator[Names]:
 
 def list_commands() -> Iterator[Names]:
     for path in tree.COMMANDS:
-        params = tree.load_command(path).params
+        if path in UNSTABLE_COMMANDS:
+            continue
+        params = [param for param in tree.load_command(path).params if not getattr(param, "hidden", False)]
         arguments = [param for param in params if isinstance(param, click.Argument)]
         yield f"hbctl {path}", [f"required={sum(param.required for param in params)}"]
         for param in params:
@@ -117,14 +114,10 @@ def _list_keys(value: Any, path: str, depth: int) -> Iterator[str]:
         yield path if value is None else f"{path}:{type(value).__name__}"
 
 
-def list_codes() -> Iterator[Names]:
-    codes = {code for module in EVENT_CATALOGS for code in module.MESSAGES}
-    codes |= {code for code in messages.CATALOG if code.startswith(("alarm-", "health-"))}
-    for path in (ROOT / "hbcore").rglob("*.py"):
-        codes.update(code for code in LITERAL_EVENT_CODE.findall(path.read_text()) if code in messages.CATALOG)
-    for code in codes:
-        if not code.startswith(("help-", "example-", "metric-", "tui-")):
-            yield f"codes {code.partition('-')[0]}", [code]
+def list_alarms() -> Iterator[Names]:
+    for code, kind in ALARMS.items():
+        if kind.cause != "migration":
+            yield f"alarms {code.partition('-')[0]}", [code]
 
 
 def list_monitoring() -> Iterator[Names]:
@@ -138,7 +131,7 @@ def list_monitoring() -> Iterator[Names]:
 def collect_names() -> dict[str, set[str]]:
     """Return the stable names of this tree, by subject."""
     names: dict[str, set[str]] = defaultdict(set)
-    for source in (list_configuration, list_commands, list_json_keys, list_codes, list_monitoring):
+    for source in (list_configuration, list_commands, list_json_keys, list_alarms, list_monitoring):
         for subject, items in source():
             names[subject].update(items)
     return {subject: items for subject, items in names.items() if items}

@@ -11,7 +11,7 @@ from msgspec.structs import force_setattr
 from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
 Role = Literal["viewer", "operator", "admin"]
-Operation = Literal["start", "stop", "status"]
+Operation = Literal["start", "stop", "monitor"]
 
 
 class ApiStruct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -52,7 +52,7 @@ class Message(TextStruct, frozen=True, kw_only=True):
     """A human-readable message with a code for programs.
 
     Attributes:
-        code: A stable identifier. Match on this, not on the text.
+        code: An identifier. Match on this, not on the text.
         text: The message in English.
         text_ref: The catalog code and arguments from which a client can translate `text`. Absent for free text. Every
             field with the suffix "_ref" in this API works the same way.

@@ -163,7 +163,7 @@ class ConfigFinding(TextStruct, frozen=True, kw_only=True):
     """A problem found in the configuration.
 
     Attributes:
-        code: A stable identifier of the kind of problem.
+        code: An identifier of the kind of problem.
         location: Its location, as FILE or FILE:LINE. With Pacemaker, the name of the group.
         values: The values that `text` mentions, as written in the configuration.
     """
