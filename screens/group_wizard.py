@@ -553,7 +553,9 @@ class GroupWizard(ModalScreen[None]):
         if not self.is_active:
             return
         has_balancer = self.draft.config is None and self.model.source.supports("directors")
-        built_in = [] if service else ["address", "disk", *(["balancer"] if has_balancer else [])]
+        built_in = [] if service else ["address", "disk"]
+        if has_balancer and not service:
+            built_in.append("balancer")
 
         async def on_choice(name: str | None) -> None:
             if name and (resource := self.catalog.build_resource(name, built_in)) is not None:
@@ -737,7 +739,10 @@ class GroupWizard(ModalScreen[None]):
         return glyphs.ok, "ok"
 
     def paint_steps(self) -> None:
-        current = 1 if self.resource else 0 if self.page == "basics" else 2
+        if self.resource:
+            current = 1
+        else:
+            current = 0 if self.page == "basics" else 2
         severities = ("bad", "warn", "muted", "ok")
         resource_mark = min(map(self.get_mark, self.draft.resources), key=lambda mark: severities.index(mark[1]))
         marks = (self.get_mark("basics"), resource_mark, self.get_mark("policy"), ("", ""))

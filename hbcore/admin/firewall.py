@@ -77,11 +77,13 @@ def _is_managed_by_other_tool(chain: str) -> bool:
 def _list_nftables_matches(packets: Sequence[SimulatedPacket]) -> list[str]:
     rules = []
     for packet in packets:
-        match = (
-            f"saddr {packet.source}" if packet.source else f"daddr {packet.destination}" if packet.destination else ""
-        )
-        family = "ip6 " if packet.ipv6 else "ip "
-        rules.append(f'"{packet.device}" {family + match + " " if match else ""}{packet.protocol} dport {packet.port}')
+        family = "ip6" if packet.ipv6 else "ip"
+        match = ""
+        if packet.source:
+            match = f" {family} saddr {packet.source}"
+        elif packet.destination:
+            match = f" {family} daddr {packet.destination}"
+        rules.append(f'"{packet.device}"{match} {packet.protocol} dport {packet.port}')
     rules += [f'"{device}" ip protocol igmp' for device in _list_multicast_devices(packets, ipv6=False)]
     rules += [
         f'"{device}" icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }}'
@@ -95,7 +97,11 @@ def format_iptables(packets: Sequence[SimulatedPacket]) -> list[str]:
     """Return iptables and ip6tables commands."""
     rules = []
     for packet in packets:
-        match = f" -s {packet.source}" if packet.source else f" -d {packet.destination}" if packet.destination else ""
+        match = ""
+        if packet.source:
+            match = f" -s {packet.source}"
+        elif packet.destination:
+            match = f" -d {packet.destination}"
         rules.append((packet.ipv6, f"{packet.device}{match} -p {packet.protocol} --dport {packet.port}"))
     rules += [(False, f"{device} -p igmp") for device in _list_multicast_devices(packets, ipv6=False)]
     icmp = [(device, kind) for device in _list_ipv6_devices(packets) for kind in NDP_TYPES]

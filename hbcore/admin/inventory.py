@@ -56,7 +56,11 @@ def list_ocf_agents(root: Path = ROOT) -> Iterator[ServiceInfo]:
     ocf_root = root / str(ocf.DEFAULT_ROOT).lstrip("/")
     for name in itertools.islice(filter(_is_valid_in_haresources, ocf.iter_agents(ocf_root)), MAX_DIR_ENTRIES):
         path = ocf.find(name, ocf_root)[0]
-        restriction = "address" if path.name in OCF_ADDRESS_AGENTS else "promotable" if requires_promotion(path) else ""
+        restriction = ""
+        if path.name in OCF_ADDRESS_AGENTS:
+            restriction = "address"
+        elif requires_promotion(path):
+            restriction = "promotable"
         yield ServiceInfo(name=f"ocf:{name}", summary=metadata.read_summary(path), restriction=restriction)
 
 

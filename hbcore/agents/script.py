@@ -182,7 +182,10 @@ class ScriptRun:
             if in_time and not self._killed:
                 return self._build_result(process.returncode, out, err, started_s)
             self.hung = await self._kill_session(process, (out, err))
-            reason = "hung" if self.hung else "killed" if self._killed else "timeout"
+            if self.hung:
+                reason = "hung"
+            else:
+                reason = "killed" if self._killed else "timeout"
             return ScriptResult(
                 OperationOutcome.UNKNOWN,
                 None,

@@ -190,8 +190,11 @@ def format_effects(
     table = iter(format_table([row for row, __ in entries if row], colorize))
     lines = []
     for row, reason in entries:
-        lines += [next(table)] if row else []
-        lines += [f"{'    ' if row else '  '}{reason.text}"] if reason else []
+        if row:
+            lines.append(next(table))
+        if reason:
+            indent = "    " if row else "  "
+            lines.append(indent + reason.text)
     return lines
 
 

@@ -61,4 +61,6 @@ def find_split_brain(records: Iterable[bytes], devices: Collection[str]) -> bool
     matches = filter(None, map(_RECORD.match, records))
     latest = {f"/dev/{match['device'].decode()}": bool(match["detected"]) for match in matches}
     verdicts = [latest.get(device) for device in devices]
-    return True if any(verdicts) else None if None in verdicts else False
+    if any(verdicts):
+        return True
+    return None if None in verdicts else False

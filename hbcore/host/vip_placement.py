@@ -194,7 +194,9 @@ def resolve(
             )
         interface = by_index[base.ifindex]
     addresses = _filter_base_candidates(address.ip, base_addresses[interface.index])
-    prefix = address.prefix if address.prefix is not None else base.prefix if base else None
+    prefix = address.prefix
+    if prefix is None and base:
+        prefix = base.prefix
     if prefix is None:
         subnets = _format_subnets(addresses, by_index)
         return PlacementFailure(

@@ -344,7 +344,7 @@ class Lab:
                 name: {
                     "power": "on" if node.is_on else "off",
                     "frozen": self._frozen.get(name),
-                    "link": "down" if name in self._unplugged else "silent" if name in self._blackholed else "up",
+                    "link": self._get_link_state(name),
                 }
                 for name, node in self.nodes.items()
             },
@@ -353,6 +353,11 @@ class Lab:
             "foreign": self.foreign_host_active,
             "capture": self.capture is not None,
         }
+
+    def _get_link_state(self, node: str) -> str:
+        if node in self._unplugged:
+            return "down"
+        return "silent" if node in self._blackholed else "up"
 
     async def close(self) -> None:
         """Stop the client's probes. Everything else ends with the sandbox."""

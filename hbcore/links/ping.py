@@ -206,8 +206,10 @@ class Pinger:
 
     def _to_sockaddr(self, target: str) -> tuple[str, int] | tuple[str, int, int, int]:
         """Return the address for `sendto`. Raise OSError if a link-local address's interface is missing."""
+        if not self._ipv6:
+            return target, 0
         ip, scoped, device = target.partition("%")
-        return (ip, 0, 0, socket.if_nametoindex(device) if scoped else 0) if self._ipv6 else (target, 0)
+        return ip, 0, 0, socket.if_nametoindex(device) if scoped else 0
 
     def drain(self, limit: int = 1000) -> list[PingReply]:
         """Read at most `limit` packets, return the valid replies among them, and update `is_drained`."""

@@ -77,9 +77,9 @@ def resolve_virtual(virtual: VirtualServiceConfig, addresses: AddressesByHost) -
 def _resolve_endpoint(endpoint: LvsEndpoint, addresses: AddressesByHost, ipv6: bool) -> LvsEndpoint | None:
     """Resolve an endpoint, preferring the address family given by `ipv6`. Return None if it is unknown."""
     ips = sorted(addresses.get(endpoint.host, ()), key=lambda ip: (":" in ip) is not ipv6)
-    return (
-        LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host) if ips else None
-    )
+    if not ips:
+        return None
+    return LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host)
 
 
 def format_service(service: IpvsServiceKey) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator, Sequence
+from typing import Literal
 from xml.etree.ElementTree import Element
 
 from hbcore.api.schema.base import ActorInfo
@@ -48,6 +49,7 @@ def _describe_fencing(record: history.FenceRecord) -> str:
 def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
     failed = operation.outcome == "failed"
     code = "pcmk-failed" if failed else "pcmk-done"
+    kind: Literal["start", "stop"] = "stop" if operation.task == "stop" else "start"
     return ClusterEvent(
         id=operation.call_id,
         at=operation.at,
@@ -62,7 +64,7 @@ def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
             reason=operation.reason,
             seconds=round(operation.duration_ms / 1000),
         ),
-        kind="failure" if failed else "stop" if operation.task == "stop" else "start",
+        kind="failure" if failed else kind,
         severity="error" if failed else "info",
     )
 

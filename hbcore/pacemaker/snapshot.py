@@ -52,9 +52,10 @@ class PacemakerSnapshot(Struct, frozen=True):
         """Return the attributes by node, with the built-in ones that start with "#". An offline node has only those."""
         nodes = {}
         for node in self.mon.iterfind("nodes/node"):
-            kind = (
-                "container" if node.get("id_as_resource") else "remote" if node.get("type") == "remote" else "cluster"
-            )
+            if node.get("id_as_resource"):
+                kind = "container"
+            else:
+                kind = "remote" if node.get("type") == "remote" else "cluster"
             nodes[node.get("name", "")] = {"#uname": node.get("name", ""), "#id": node.get("id", ""), "#kind": kind}
         for node in self.mon.iterfind("node_attributes/node"):
             pairs = {item.get("name", ""): item.get("value", "") for item in node.iterfind("attribute")}

@@ -167,15 +167,14 @@ def _build_node(
     state, reason_code = next(
         ((state, reason_code) for applies, state, reason_code in states if applies), ("online", "")
     )
-    contact = (
-        "self"
-        if name == local_node
-        else "two-way"
-        if "online" in flags
-        else "lost"
-        if "expected_up" in flags or "unclean" in flags or name in fence_states
-        else "left"
-    )
+    if name == local_node:
+        contact = "self"
+    elif "online" in flags:
+        contact = "two-way"
+    elif "expected_up" in flags or "unclean" in flags or name in fence_states:
+        contact = "lost"
+    else:
+        contact = "left"
     return NodeStatus(
         name=name,
         state=state,

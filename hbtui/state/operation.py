@@ -183,7 +183,9 @@ class Operation:
                 entry.caveat, entry.result = "", None
                 return Outcome("done", self._format_elapsed("tui-plan-done", started_at))
             return Outcome("failed", entry.caveat)
-        code = "tui-plan-timeout" if not result.done else "tui-plan-done" if result.ok else "tui-plan-not-ok"
+        code = "tui-plan-timeout"
+        if result.done:
+            code = "tui-plan-done" if result.ok else "tui-plan-not-ok"
         text = format_message(code, elapsed=formatting.format_latency(max(1.0, result.elapsed_ms)))
         return Outcome("done" if result.done and result.ok else "failed", text, [m.text for m in result.messages])
 

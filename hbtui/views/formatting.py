@@ -43,7 +43,9 @@ def format_latency(ms: float | None) -> str:
 
 def format_size(size_bytes: int) -> str:
     """Format a disk size in decimal GB or TB, or return "" for 0."""
-    return f"{size_bytes / 1e12:.3g} TB" if size_bytes >= 1e12 else f"{size_bytes / 1e9:.3g} GB" if size_bytes else ""
+    if not size_bytes:
+        return ""
+    return f"{size_bytes / 1e12:.3g} TB" if size_bytes >= 1e12 else f"{size_bytes / 1e9:.3g} GB"
 
 
 def format_age(seconds: float) -> str:

@@ -75,9 +75,10 @@ def _describe_phase(source: StatusSource, now: float) -> TextRun:
         return format_message("tui-stale", age=formatting.format_age(age)), "alarm"
     if source.phase == "lost":
         retry_in_s = source.retry_at - now
-        code = (
-            "tui-reconnects-now" if retry_in_s < 0.5 else "tui-disconnected" if isinf(retry_in_s) else "tui-reconnects"
-        )
+        if retry_in_s < 0.5:
+            code = "tui-reconnects-now"
+        else:
+            code = "tui-disconnected" if isinf(retry_in_s) else "tui-reconnects"
         return format_message(code, seconds=f"{retry_in_s:.0f}"), "alarm"
     return format_message("tui-connecting"), "warn"
 
@@ -233,12 +234,13 @@ def render_tabs(tabs: Sequence[tuple[str, str]], current: int, width: int, *, co
     """
     natural_width = sum(text_width.display_width(f" {key} {label}") for key, label in tabs)
     gap = " " if natural_width + len(tabs) - 1 <= width else ""
-    return [
-        ((" ", "text"), (f"{key} {label}", "title" if covered else "tab"), (gap, "text"))
-        if index == current
-        else ((f" {key}", "muted"), (f" {label}{gap}" if natural_width <= width else " ", "text"))
-        for index, (key, label) in enumerate(tabs)
-    ]
+    cells: list[Cell] = []
+    for index, (key, label) in enumerate(tabs):
+        if index == current:
+            cells.append(((" ", "text"), (f"{key} {label}", "title" if covered else "tab"), (gap, "text")))
+        else:
+            cells.append(((f" {key}", "muted"), (f" {label}{gap}" if natural_width <= width else " ", "text")))
+    return cells
 
 
 def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, width: int) -> Cell:

@@ -96,7 +96,8 @@ def _render_latency(
 ) -> Cell:
     """Return the round-trip time of the best of the links to one peer and, if there is room, its history."""
     best = best_link(links)
-    rtt = formatting.format_latency(best.rtt_ms if best else None) if links else ""
+    rtt_ms = best.rtt_ms if best else None
+    rtt = formatting.format_latency(rtt_ms) if links else ""
     text = (f" {rtt:<{LATENCY_WIDTH}}", "text")
     samples = series.get(link_key(best)) if best and sparkline_width else None
     if not samples or not status:

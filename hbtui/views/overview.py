@@ -114,10 +114,11 @@ def build_node_table(status: ClusterStatus, view: ViewContext) -> tuple[tuple[Co
         style, (links_up, links) = get_node_style(node), count_links(status, node)
         link = best_link(list_links(status, node)) if node.name != status.node else None
         rtt_ms = link.rtt_ms if link is not None else None
+        link_tone = "text" if links_up == links else "warn"
         cells = (
             ((view.glyphs[style.glyph] + " ", style.tone), (short_names[node.name], "strong")),
             cell(style.label, style.tone),
-            cell(f"{links_up}/{links}", "text" if links_up == links else "warn") if links else NO_VALUE,
+            cell(f"{links_up}/{links}", link_tone) if links else NO_VALUE,
             cell(formatting.format_latency(rtt_ms), "warn" if (rtt_ms or 0) >= warntime_ms else "muted"),
             _state_cell(FENCING_STYLES, get_fencing_state(status, node)),
             cell(" ".join(groups_by_node[node.name])) if node.name in groups_by_node else NO_VALUE,
@@ -322,7 +323,9 @@ class GroupTable:
         else:
             location = cell(self._short_names.get(nodes[0], nodes[0])) if nodes else NO_VALUE
         note = sync or _build_failures_cell(sum(resource.failcount for resource in group.resources))
-        mark = _("pinned") if override == "pin" else _("banned") if override else ""
+        mark = ""
+        if override:
+            mark = _("pinned") if override == "pin" else _("banned")
         if not note and group.primaries:
             primaries = ",".join(self._short_names.get(name, name) for name in group.primaries)
             note = cell(format_message("pcmk-primary-short", nodes=primaries), "muted")

@@ -42,7 +42,10 @@ def render_sparkline(
             char, tone = glyphs.lost, "bad"
         else:
             char = glyphs.ramp[scale_step(sample, dead_ms, len(glyphs.ramp))]
-            tone = "bad" if sample >= dead_ms else "warn" if sample >= warn_ms else "ok"
+            if sample >= dead_ms:
+                tone = "bad"
+            else:
+                tone = "warn" if sample >= warn_ms else "ok"
         if runs and runs[-1][1] == tone:
             runs[-1] = (runs[-1][0] + char, tone)
         else:

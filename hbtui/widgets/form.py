@@ -270,7 +270,8 @@ class FormRow(VerticalGroup):
         self.missing.display, self.problem.display = is_missing, bool(text)
         self.problem.set_class(not error, "-warning")
         glyphs = get_glyphs(self.form)
-        content = Content(f"{glyphs.bad if error else glyphs.warn} {text}" if text else "")
+        glyph = glyphs.bad if error else glyphs.warn
+        content = Content(f"{glyph} {text}" if text else "")
         if content != self.problem.content:
             self.problem.update(content)
 

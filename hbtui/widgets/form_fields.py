@@ -18,7 +18,7 @@ from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.widgets.form import FormField, Validator
+from hbtui.widgets.form import FieldKind, FormField, Validator
 
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 _BOOLEAN_SPELLINGS = (("true", "false"), ("yes", "no"), ("on", "off"), ("1", "0"))
@@ -107,11 +107,12 @@ def _build_parameter_field(parameter: AgentParameter, prefix: str, *, advanced: 
     if parameter.required and not default:
         unset = "-"
     choices: Sequence[str | tuple[str, str]] = [("", unset), *values] if values else []
+    input_kind: FieldKind = "secret" if is_secret_name(parameter.name) else "text"
     return FormField(
         prefix + parameter.name,
         parameter.name,
         default or ("" if parameter.required else _("optional")),
-        kind="choice" if choices else "secret" if is_secret_name(parameter.name) else "text",
+        kind="choice" if choices else input_kind,
         choices=choices,
         required=parameter.required and not default,
         help=" ".join((parameter.description or parameter.summary).split()),

@@ -60,7 +60,8 @@ def copy_selection(app: BaseApp) -> None:
         copy_to_clipboard(app, app.view.clipboard_text())
         return
     source = model.source
-    connection = ["--host" if source.transport == "ssh" else "--socket", source.target] if source.target else []
+    option = "--host" if source.transport == "ssh" else "--socket"
+    connection = [option, source.target] if source.target else []
     program, *arguments = shlex.split(format_action(action, model.display_names))
     copy_to_clipboard(app, shlex.join([program, *connection, *arguments, "--dry-run"]))
 

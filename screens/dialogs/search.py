@@ -48,7 +48,11 @@ def _rank_word(word: str, name: str, description: str) -> int | None:
     short_name = name.rpartition(":")[2]  # without the class and provider, which most entries share
     if word in name:
         parts = [name, short_name, *re.split(r"[-_.]", short_name)]
-        return 0 if word in parts[:2] else 1 if word in parts else 2 if any(p.startswith(word) for p in parts) else 3
+        if word in (name, short_name):
+            return 0
+        if word in parts:
+            return 1
+        return 2 if any(part.startswith(word) for part in parts) else 3
     if word in description:
         return 4
     letters = iter(name if ":" in word else short_name)

@@ -23,7 +23,8 @@ class CommandLogPage(TableView):
         for index, entry in reversed(list(enumerate(self.model.log.entries))):
             text, tone = command_log.describe_result(entry)
             is_problem = tone in ("bad", "warn")
-            result = cell(_("Error" if tone == "bad" else "Warning") if is_problem else text, tone)
+            label = _("Error" if tone == "bad" else "Warning")
+            result = cell(label if is_problem else text, tone)
             sent_at = cell(format_time(entry.at), "muted")
             rows.append(Row(f"ran:{index}", (sent_at, cell(entry.command, "strong"), result)))
             rows += note_rows(f"end:{index}", text if is_problem else "", True, view)

@@ -227,7 +227,10 @@ class Flow(ModalScreen[None]):
         for number, other in enumerate(steps if len(steps) > 1 else (), 1):
             is_done = self.steps.index(other) < self.index
             text = f" {self.app.model.glyphs.ok if is_done else number} {other.label} "
-            runs.append((text, "badge" if other is step else "ok" if is_done else "muted"))
+            if other is step:
+                runs.append((text, "badge"))
+            else:
+                runs.append((text, "ok" if is_done else "muted"))
         if sum(display_width(text) for text, __ in runs) > self.size.width:  # name only the current step
             runs[1:] = [(text if tone == "badge" else text[:3], tone) for text, tone in runs[1:]]
         self.title_bar.show([tuple(runs)])

@@ -194,12 +194,14 @@ class RunStep(ReportStep):
     def show_task(self, position: int, state: CheckState = "planned") -> None:
         """Show the tasks before `position` as done, and the one at it in `state`."""
         self.position, glyphs = position, self.flow.app.model.glyphs
-        self.report.show(
-            Line(text, "muted", ((f"{glyphs.dot} {node}  " if node else f"{glyphs.dot} ", "muted"),))
-            if index > position
-            else mark(glyphs, state if index == position else "ok", text, node)
-            for index, (node, text) in enumerate(self.tasks)
-        )
+        lines = []
+        for index, (node, text) in enumerate(self.tasks):
+            if index > position:
+                prefix = f"{glyphs.dot} {node}  " if node else f"{glyphs.dot} "
+                lines.append(Line(text, "muted", ((prefix, "muted"),)))
+            else:
+                lines.append(mark(glyphs, state if index == position else "ok", text, node))
+        self.report.show(lines)
         self.report.scroll_to(y=max(0, position + 3 - self.report.size.height), animate=False)
 
     def render_outcome(self, outcome: ProvisionOutcome) -> Iterator[Line]:

@@ -42,6 +42,9 @@ from hbcore.tunnel.protocol import node_socket_path
 
 
 def version_to_api(version: StoredVersion, *, with_files: bool = False) -> ConfigVersionInfo:
+    ha_cf = None
+    if version.ha_cf is not None:
+        ha_cf = msgspec.convert(version.ha_cf if with_files else {}, HaCfChange)
     return ConfigVersionInfo(
         id=version.id,
         number=version.number,
@@ -53,7 +56,7 @@ def version_to_api(version: StoredVersion, *, with_files: bool = False) -> Confi
         reason=version.reason,
         files=select_shared(version.files) if with_files else {},
         nodes=msgspec.convert(version.nodes, NodeChange | None),
-        ha_cf=None if version.ha_cf is None else msgspec.convert(version.ha_cf if with_files else {}, HaCfChange),
+        ha_cf=ha_cf,
         incomplete=bool(version.replay_after),
         undo_record=version.undo_record if with_files else "",
     )

@@ -142,7 +142,9 @@ def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[C
             if new not in indexes:
                 raise
     for item in request.add:
-        after = None if item.after is None else find_member(item.after, members) if item.after else -1
+        after = None
+        if item.after is not None:
+            after = find_member(item.after, members) if item.after else -1
         index = indexes.get(item.resource)
         if index is not None and index not in (*changes.dropped, *changes.replaced):
             if after is None or after <= index:

@@ -101,7 +101,9 @@ def _parse_target(directive: Directive, words: Sequence[str], report: ImportRepo
 
 
 def _format_server(ip: str, port: int) -> str:
-    return format_endpoint(ip, port) if port else f"[{ip}]" if ":" in ip else ip
+    if port:
+        return format_endpoint(ip, port)
+    return f"[{ip}]" if ":" in ip else ip
 
 
 def _read_service(

@@ -189,4 +189,6 @@ def _stabilize_resource(current: ResourceStatus, previous: dict[str, ResourceSta
 def _stabilize_since(
     current: GroupStatus | ResourceStatus, previous: GroupStatus | ResourceStatus | None
 ) -> float | None:
-    return _stabilize_time(current.since, previous.since if previous else None) if current.since is not None else None
+    if current.since is None:
+        return None
+    return _stabilize_time(current.since, previous.since if previous else None)

@@ -476,7 +476,9 @@ async def connect(
     resolved = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
     # Over SSH, `hbctl stdio` reports the origin. This host's own SSH_CONNECTION would be misleading there.
     ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
-    timeout_s = SUDO_TIMEOUT_S if resolved.is_local and resolved.sudo else CONFIG_TIMEOUT_S if direct else None
+    timeout_s = CONFIG_TIMEOUT_S if direct else None
+    if resolved.is_local and resolved.sudo:
+        timeout_s = SUDO_TIMEOUT_S
     started_at = time.monotonic()
     while True:
         transport = _create_transport(resolved, role, host_key_prompt, direct=direct)

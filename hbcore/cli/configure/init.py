@@ -68,7 +68,10 @@ def init(
         raise ControlError("init-peer-self", peer=node)
     vip = _resolve_vip(address) if address else None
     route = procfs_net.find_default_route()
-    ping = parse_option("--ping", ping, values.parse_host_ipv4) if ping else route[0] if route else None
+    if ping:
+        ping = parse_option("--ping", ping, values.parse_host_ipv4)
+    else:
+        ping = route[0] if route else None
     links = tuple(_select_links(devices, peer_addresses, vip, route))
     check_services(services)
     spec = vip.spec if vip else None
@@ -156,7 +159,9 @@ def _select_links(
     if peer_addresses:
         return
     default_device = next((d for d in (vip and vip.device, route and route[1]) if d in devices), None)
-    selected = requested or ([default_device] if default_device else devices if len(devices) == 1 else [])
+    if default_device is None and len(devices) == 1:
+        default_device = devices[0]
+    selected = requested or ([default_device] if default_device else [])
     if not selected:
         raise ControlError("init-no-device", devices=", ".join(devices) or "-")
     for device in dict.fromkeys(selected):

@@ -24,7 +24,9 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
         raise ControlError("no-such-path", path=first.facts.config_dir)
     if peer:
         invocation.parse_host(peer)  # a malformed name is a usage error, not a finding
-    hosts = [] if peer is None else [peer] if peer else _list_peers(first.facts)
+    hosts = []
+    if peer is not None:
+        hosts = [peer] if peer else _list_peers(first.facts)
     peers = examine.examine_peers(hosts, invocation.open_channel)
     findings = examine.diagnose_nodes(first, peers)
     if invocation.json:

@@ -26,7 +26,10 @@ MAX_LINE_CHARS = 2000
 @option("--since", metavar="TIME", help="help-replay-since")
 def replay(invocation: Invocation, file: str | None, since: str | None) -> int:
     """Return 0 if all steps match, otherwise 1."""
-    since_s = parse_time_option(since, time.time()) if since else 0.0 if file else time.time() - DEFAULT_SINCE_S
+    if since:
+        since_s = parse_time_option(since, time.time())
+    else:
+        since_s = 0.0 if file else time.time() - DEFAULT_SINCE_S
     path = os.path.abspath(file) if file and not invocation.host else file or ""
     results = run_query(invocation, ReplayRecordings(file=path, since=since_s))
     for result in results:

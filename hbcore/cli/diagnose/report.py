@@ -278,7 +278,9 @@ def _format_outage(outage: Outage) -> str:
 
 
 def _ensure_full_stop(text: str) -> str:
-    return text if text.endswith((".", "?", "。", "？")) else text + ("。" if is_translating() else ".")
+    if text.endswith((".", "?", "。", "？")):
+        return text
+    return text + ("。" if is_translating() else ".")
 
 
 def _format_evidence(history: ClusterHistory, since: float, until: float) -> list[str]:

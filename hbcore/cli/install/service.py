@@ -30,9 +30,8 @@ _remove_option = option("--remove", is_flag=True, help="help-remove")
 def install_service(invocation: Invocation, pacemaker: bool, print_only: bool, prefix: str, remove: bool) -> int:
     if not print_only:
         request = InstallService(pacemaker=pacemaker, prefix=os.path.abspath(prefix), remove=remove)
-        return _install(
-            invocation, request, "" if remove else "service-pacemaker-next" if pacemaker else "service-next"
-        )
+        next_step = "service-pacemaker-next" if pacemaker else "service-next"
+        return _install(invocation, request, "" if remove else next_step)
     texts = {path: data.decode() for path, data in run_query(invocation, ShowServiceFiles(pacemaker=pacemaker)).items()}
     if invocation.json:
         print_json(texts)

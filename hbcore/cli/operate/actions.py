@@ -358,7 +358,9 @@ def _format_outcome(plan: ActionPlan, result: SettleResult | None) -> list[str]:
 
 def format_settled(settled: SettleResult) -> list[str]:
     """Format the result of an action and the time that it took."""
-    code = "action-done" if settled.done and settled.ok else "action-failed" if settled.done else "action-in-progress"
+    code = "action-in-progress"
+    if settled.done:
+        code = "action-done" if settled.ok else "action-failed"
     return [
         format_message(code, time=render.format_ms(settled.elapsed_ms)),
         *(f"  {message.text}" for message in settled.messages),

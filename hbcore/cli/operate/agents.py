@@ -236,7 +236,9 @@ def format_agent(agent: AgentDetails) -> Iterator[str]:
     yield from ["", *(f"  {line}".rstrip() for line in agent.description)] if agent.description else ()
     for required in (True, False):
         parameters = [p for p in agent.parameters if p.required is required]
-        yield from ["", format_message("agent-required" if required else "agent-optional")] if parameters else ()
+        if parameters:
+            yield ""
+            yield format_message("agent-required" if required else "agent-optional")
         for parameter in parameters:
             yield from _format_parameter(parameter)
 

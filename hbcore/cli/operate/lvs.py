@@ -30,8 +30,9 @@ def status(invocation: Invocation) -> int:
 
 def format_director(director: LvsDirector, colorize: Colorizer, now: float) -> Iterator[str]:
     """Yield a director's state, problems, services and real servers. `now` is in Unix seconds."""
-    is_unknown = any(error.code == "director-timeout" for error in director.errors)
-    code = "lvs-state-unknown" if is_unknown else "lvs-active" if director.serving else "lvs-standby"
+    code = "lvs-active" if director.serving else "lvs-standby"
+    if any(error.code == "director-timeout" for error in director.errors):
+        code = "lvs-state-unknown"
     yield format_message(code, node=director.node, file=director.file)
     yield from (f"  {problem.text}" for problem in director.errors)
     titles = _("SERVER"), _("NAME"), _("STATE"), _("WEIGHT"), _("CONNECTIONS"), _("SINCE"), _("DETAIL")

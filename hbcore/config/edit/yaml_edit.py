@@ -78,7 +78,9 @@ def remove_item(text: str, path: KeyPath, index: int) -> str:
 def list_items(text: str, path: KeyPath) -> list[Any]:
     """Return the items of the list at `path`, as `get_data` does. A single value counts as a list of one."""
     data = get_data(text, path)
-    return data if isinstance(data, list) else [] if data is None else [data]
+    if data is None:
+        return []
+    return data if isinstance(data, list) else [data]
 
 
 def set_value(text: str, path: KeyPath, value: str) -> str:

@@ -425,7 +425,9 @@ class _LdirectordParser:
         timeouts = [
             scope.options[name] for scope in (section, self.global_section) for name in names if name in scope.options
         ]
-        return int(timeouts[0]) if timeouts else 5 if prefer_checktimeout else 30
+        if timeouts:
+            return int(timeouts[0])
+        return 5 if prefer_checktimeout else 30
 
 
 def _measure_indent(line: ConfigLine) -> int:

@@ -130,14 +130,8 @@ def _match_artifact(
     if raw.startswith("\\#", index):
         return "escaped-comment", 2, "#", {}
     starts_word = not seen_word or raw[index - 1] in BLANKS
-    mark = (
-        next(
-            (m for m in (TRAILING_COMMENT_MARKS if seen_word else FOREIGN_COMMENT_MARKS) if raw.startswith(m, index)),
-            None,
-        )
-        if starts_word
-        else None
-    )
+    marks = TRAILING_COMMENT_MARKS if seen_word else FOREIGN_COMMENT_MARKS
+    mark = next((m for m in marks if raw.startswith(m, index)), None) if starts_word else None
     if mark is not None and (not seen_word or raw[index + len(mark) :].strip(BLANKS)):
         return "comment-mark", len(mark), "#", {"mark": mark.strip()}
     if char == "\\" and not raw[index + 2 :].strip(BLANKS) and raw.startswith("\\\\", index):

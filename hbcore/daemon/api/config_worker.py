@@ -165,4 +165,6 @@ class ConfigWorkerClient:
 
 
 def _get_timeout_s(method: str) -> float:
-    return CATCH_UP_TIMEOUT_S if method == "catch-up" else REQUEST_TIMEOUT_S if method in REQUEST_METHODS else TIMEOUT_S
+    if method == "catch-up":
+        return CATCH_UP_TIMEOUT_S
+    return REQUEST_TIMEOUT_S if method in REQUEST_METHODS else TIMEOUT_S

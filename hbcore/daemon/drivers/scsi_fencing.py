@@ -122,8 +122,8 @@ class ScsiKeyMonitor:
             if any(self._key not in registered.keys for registered in registrations.values()):
                 code, output = await run_fence_agent(self._device, "on")
                 registrations = await self._read_registrations()
-                missing = any(self._key not in registered.keys for registered in registrations.values())
-                error = (output if code else coded("disk-key-unregistered")) if missing else ""
+                if any(self._key not in registered.keys for registered in registrations.values()):
+                    error = output if code else coded("disk-key-unregistered")
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
             self._error = error
         except OSError as error:

@@ -174,9 +174,9 @@ def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | No
 
 def _get_packet_field(left: dict[str, Any], packet: SimulatedPacket) -> str | int | None:
     """Return the packet's value for the left side of a match, OTHER_PROTOCOL if it has none, or None if unknown."""
-    packet_type = (
-        "" if not packet.destination else "multicast" if ip_address(packet.destination).is_multicast else "broadcast"
-    )
+    packet_type = ""
+    if packet.destination:
+        packet_type = "multicast" if ip_address(packet.destination).is_multicast else "broadcast"
     match left:
         case {"meta": {"key": key}} if key in _INTERFACE_KEYS[packet.direction]:
             return packet.device
@@ -210,7 +210,9 @@ def _match_value(value: str | int, right: Any) -> bool | None:
     match right:
         case {"set": list(items)} | list(items):
             results = [_match_value(value, item) for item in items]
-            return True if True in results else None if None in results else False
+            if True in results:
+                return True
+            return None if None in results else False
         case {"range": [int(low), int(high)]} if isinstance(value, int):
             return low <= value <= high
         case {"prefix": {"addr": str(address), "len": int(length)}} if isinstance(value, str):

@@ -251,12 +251,14 @@ class VipManager:
         codes = self._apply_changes(table, matches)
         if self._gates is not None and (removed := [addresses[n].ip for n, code in codes.items() if not code]):
             self._gates.remove_gates(removed)
-        return [
-            _build_error_result(codes[n], address.ip, "any interface")
-            if codes[n]
-            else (OperationOutcome.OK, "address-down" if matches[n] else "address-absent", {"ip": address.ip})
-            for n, address in enumerate(addresses)
-        ]
+        results: list[VipResult] = []
+        for n, address in enumerate(addresses):
+            if codes[n]:
+                results.append(_build_error_result(codes[n], address.ip, "any interface"))
+            else:
+                outcome_code = "address-down" if matches[n] else "address-absent"
+                results.append((OperationOutcome.OK, outcome_code, {"ip": address.ip}))
+        return results
 
     async def remove_stale_gates(self, addresses: Sequence[Address]) -> None:
         """Remove obsolete gates, the nftables entries that block an address unless its lease is valid.

@@ -106,13 +106,16 @@ class AddAddressRequest(Struct, frozen=True):
     def to_request(self) -> rtnetlink.RtnlRequest:
         placement, ipv6 = self.placement, is_ipv6(self.placement.ip)
         lifetime_s = _INFINITE_LIFETIME if self.lifetime_s is None else self.lifetime_s
+        flags = _NODAD if ipv6 else 0
+        if ipv6 and placement.has_base_in_subnet:
+            flags |= _NOPREFIXROUTE
         return rtnetlink.build_add_request(
             placement.ifindex,
             placement.ip,
             placement.prefix,
             placement.broadcast,
             placement.label,
-            flags=_NODAD | (_NOPREFIXROUTE if placement.has_base_in_subnet else 0) if ipv6 else 0,
+            flags=flags,
             valid_s=lifetime_s,
             preferred_s=0 if ipv6 else lifetime_s,
             replace=self.replace,

@@ -238,7 +238,8 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
     interfaces = reader.read_bytes(reader.read_varint(MAX_MACS * fields.INTERFACE_BYTES)) if reader.has_more else b""
     overrides = (decode_override(_unpack_override(reader.data[reader.offset :])),) if reader.has_more else ()
     node = node_and_mode >> 3
-    echoes = (Echo(0 if node else 1, echo_nonce, echo_seq, echo_age_us),) if echo_nonce else ()
+    peer = 0 if node else 1
+    echoes = (Echo(peer, echo_nonce, echo_seq, echo_age_us),) if echo_nonce else ()
     return Heartbeat(
         HeartbeatHeader(cluster, node, incarnation, generation, seq, nonce, echoes, max_version),
         NodeReport(

@@ -45,7 +45,9 @@ class SettingScope(Struct, frozen=True):
 
     @property
     def set_tag(self) -> str:
-        return "instance_attributes" if self.node else META if self.defaults else "cluster_property_set"
+        if self.node:
+            return "instance_attributes"
+        return META if self.defaults else "cluster_property_set"
 
     def find_element(self, cib: Element) -> Element | None:
         """Return the element that holds its sets, if the CIB has one."""
@@ -141,4 +143,6 @@ def parse_score(score: str) -> float:
         value = float(score or 0)
     except ValueError:
         return 0.0
-    return value if abs(value) < 1_000_000 else inf if value > 0 else -inf
+    if abs(value) < 1_000_000:
+        return value
+    return inf if value > 0 else -inf

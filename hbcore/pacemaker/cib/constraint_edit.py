@@ -350,7 +350,10 @@ def _validate(cib: Element, constraint: Constraint) -> None:
 def _write(cib: Element, constraint: Constraint) -> None:
     """Write a simple constraint over the element with its ID, or to a new element if it has none."""
     kind, both_roles = constraint.kind, (constraint.role, constraint.other_role)
-    tag = "rsc_order" if kind == "starts-after" else "rsc_location" if kind in LOCATION_KINDS else "rsc_colocation"
+    if kind == "starts-after":
+        tag = "rsc_order"
+    else:
+        tag = "rsc_location" if kind in LOCATION_KINDS else "rsc_colocation"
     if tag == "rsc_order":
         actions = {role: action for action, role in _ROLES_BY_ACTION.items()}
         role_values = [actions[role] if PROMOTED in both_roles else "" for role in both_roles]

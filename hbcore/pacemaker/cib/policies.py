@@ -108,10 +108,13 @@ def read_policy(primitive: Element) -> dict[str, str]:
     settings = {"enabled": "false"} if monitor is None else monitor.attrib
     meta = attributes.read_values(primitive)
     threshold = meta.get("migration-threshold", "")
+    on_fail = "move" if threshold == "1" else ""
+    if settings.get("on-fail") == "ignore":
+        on_fail = "ignore"
     policy = {
         "monitor_interval": MONITOR_NEVER if settings.get("enabled") == "false" else settings.get("interval", ""),
         "promoted_monitor_interval": "" if promoted is None else promoted.get("interval", ""),
-        "on_fail": "ignore" if settings.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
+        "on_fail": on_fail,
         "restarts": str(int(threshold) - 1) if threshold.isdecimal() and int(threshold) > 1 else "",
         "failure_timeout": meta.get("failure-timeout", ""),
         **{META_PREFIX + name: value for name, value in meta.items() if name not in _POLICY_ATTRIBUTES},

@@ -26,15 +26,14 @@ _COMPARISONS: Mapping[str, Callable[[Any, Any], bool]] = {
 
 def is_match(rule: Element, attributes: Mapping[str, str], at: float, depth: int = 0) -> bool:
     """True if a rule holds for a node with these attributes, including `#uname`, at the Unix time `at`."""
-    results = [
-        _test_attribute(item, attributes)
-        if item.tag == "expression"
-        else _test_date(item, at)
-        if item.tag == "date_expression"
-        else depth < MAX_DEPTH and is_match(item, attributes, at, depth + 1)
-        for item in rule
-        if item.tag in ("expression", "date_expression", "rule")
-    ]
+    results = []
+    for item in rule:
+        if item.tag == "expression":
+            results.append(_test_attribute(item, attributes))
+        elif item.tag == "date_expression":
+            results.append(_test_date(item, at))
+        elif item.tag == "rule":
+            results.append(depth < MAX_DEPTH and is_match(item, attributes, at, depth + 1))
     return any(results) if rule.get("boolean-op") == "or" else bool(results) and all(results)
 
 
