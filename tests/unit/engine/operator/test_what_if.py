@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.engine.majority import MajoritySim
-from tests.support.sim.configs import build_cluster, with_fence_devices, with_takeover_delay, with_watchdog
+from tests.support.sim.configs import (
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
+)
 
 
 def forecast(sim: MajoritySim, *lost: str, asked: int = 3) -> CommandPlan:
@@ -40,6 +47,17 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
     sim.node(3).power_off()
     sim.run(2)
     assert (sim.owners("httpd0"), sim.owners("mysqld1")) == ([], ["node2"])
+
+
+def test_unfenced_pair_waits_only_once_for_a_group_and_its_dependent() -> None:
+    config = with_ping_node(build_cluster(2, 2, exclusive_groups=2))
+    first, second = config.groups
+    second = replace(second, prefer=first.prefer, runs_with=(first.name,))
+    sim = MajoritySim(replace(config, groups=(first, second)))
+    (outage_ns,) = {step.outage_ns for step in forecast(sim, "node1", asked=2).steps}
+    sim.node(1).power_off()
+    sim.world.run(outage_ns / SECOND + 2)
+    assert sim.owners(second.name) == ["node2"]
 
 
 EXCLUSIVE = build_cluster(3, exclusive_groups=1)
