@@ -71,7 +71,8 @@ class SecretValues:
             for secret in spellings
             for span in _find_spans(data, secret, cut_start, cut_end)
         ]
-        pieces, index = [], 0
+        pieces = []
+        index = 0
         for start, end in sorted(spans):
             if start >= index:  # overlapping secrets share one mask
                 pieces += [data[index:start], MASK.encode()]
@@ -162,7 +163,8 @@ def mask_parameter(name: str, value: str) -> str:
 
 def mask_config_line(line: str) -> str:
     """Mask the secrets in a line of haresources, hbcore.yaml or ldirectord.cf, and keep the rest readable."""
-    pieces, index = [], 0
+    pieces = []
+    index = 0
     for key in _CONFIG_KEY.finditer(line):
         ends_path = not key[2] and line.endswith(("/", "."), 0, key.start())  # as in "/etc/alerts.secret: not found"
         if key.start() >= index and is_secret_name(key[1]) and not ends_path:

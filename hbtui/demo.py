@@ -204,7 +204,8 @@ class Demo:
                     await asyncio.sleep(BOOT_POLL_S)
                     self.boot_progress = sum(map(os.path.exists, sockets)), len(sockets)
         if self.exit_reason is None:
-            self.sockets, self.booted = sockets, True
+            self.sockets = sockets
+            self.booted = True
             self.on_ready(sockets)
 
     @property
@@ -281,7 +282,8 @@ class Demo:
         """Stop the web server with SIGSTOP. Its process remains, so that its agent still reports it as running."""
         node = self.web_node
         if await self.send_command("kill", node=node, kind="web", signal="STOP"):
-            self.hung_node, self.is_hung = node, True
+            self.hung_node = node
+            self.is_hung = True
 
     async def stop_proxy(self, node: str) -> None:
         if await self.send_command("run", node=node, argv=[PROXY_SCRIPT, "stop"]):

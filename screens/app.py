@@ -232,7 +232,8 @@ class HbApp(BaseApp):
         cost of painting does not grow with the size of the cluster.
         """
         self._has_new_data = True
-        source, store = self.model.live_source, self.model.store
+        source = self.model.live_source
+        store = self.model.store
         counts = store.event_count, store.outages.step_count
         data = (source.target, source.phase, source.reason, source.received_at, counts)
         if data != self._displayed_data:
@@ -264,7 +265,8 @@ class HbApp(BaseApp):
 
     def update_welcome(self) -> None:
         """Cover the dashboard while no target has a cluster, and uncover it as soon as one sends a status."""
-        sources, screen = self.model.store.sources.values(), self.screen
+        sources = self.model.store.sources.values()
+        screen = self.screen
         if isinstance(screen, WelcomeScreen):
             if any(source.status is not None for source in sources):
                 self.pop_screen()
@@ -279,7 +281,8 @@ class HbApp(BaseApp):
         The check runs more often while the nodes disagree but the disagreement is not yet confirmed, since it may be
         transient.
         """
-        node_views, self._has_new_data = self.model.node_views, False
+        node_views = self.model.node_views
+        self._has_new_data = False
         if node_views.update_contradictions(self.model.store, self.model.clock()):
             self.repaint()
             if node_views.contradictions:

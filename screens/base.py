@@ -120,7 +120,8 @@ class BaseApp(TypeaheadApp):
     @property
     def shown_demo(self) -> Demo | None:
         """The demo, unless there is none or the user has switched to another cluster."""
-        demo, model = self.demo, self.model
+        demo = self.demo
+        model = self.model
         if demo is None or not demo.booted or model.source.transport == "demo":
             return demo
         return demo if any(socket in model.store.sources for socket in demo.sockets) else None

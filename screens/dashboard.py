@@ -123,8 +123,10 @@ class Dashboard(Screen[None]):
 
     def show_view(self, tab: View, page: View | None = None) -> None:
         """Make `tab` the current tab, and show it or the `page` that covers it. Any previous page is removed."""
-        old_view, old_page = self.view, self.page
-        self.tab, self.page = tab, page
+        old_view = self.view
+        old_page = self.page
+        self.tab = tab
+        self.page = page
         if self.view is old_view:
             return
         if old_page is None:
@@ -234,7 +236,9 @@ class Dashboard(Screen[None]):
 
     def _paint_notices(self, entries: Sequence[IncidentEntry]) -> None:
         """Paint the lines below the tabs. One is always there, so that rows do not move during a start or a move."""
-        model, source, width = self.model, self.model.source, self.size.width
+        model = self.model
+        source = self.model.source
+        width = self.size.width
         alarms_action, alarms_key = self._find_action("ui.alarm")
         overrides_action, overrides_key = self._find_action("ui.overrides")
         alarm: Cell = ()
@@ -280,7 +284,8 @@ class Dashboard(Screen[None]):
 
     def _describe_connection(self) -> Cell:
         """Return why there is no status yet."""
-        source, demo = self.model.source, self.app.shown_demo
+        source = self.model.source
+        demo = self.app.shown_demo
         target = source.target or _("the local daemon")
         if source.reason:
             return (" ", "text"), (format_message("tui-no-daemon", target=target, reason=source.reason), "warn")

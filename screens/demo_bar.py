@@ -29,7 +29,8 @@ def format_outage(ms: float) -> str:
 
 def render_client(demo: Demo) -> Cell:
     """Return the progress of the start or, after that, whether the client gets the web page."""
-    stats, gap = demo.client_stats, demo.client_stats.page_gap
+    stats = demo.client_stats
+    gap = demo.client_stats.page_gap
     runs: list[TextRun] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]
     if demo.exit_reason is not None:
         runs.append((format_message("tui-demo-ended"), "bad"))
@@ -63,7 +64,9 @@ class DemoBar(Vertical):
 
     def __init__(self) -> None:
         super().__init__()
-        self.client_line, self.keys, self.hint_line = Bar(id="demo-client"), KeyLine(), Bar(id="demo-hint")
+        self.client_line = Bar(id="demo-client")
+        self.keys = KeyLine()
+        self.hint_line = Bar(id="demo-hint")
         self.tour = Tour()
         self.suggestion: tuple[UiAction, str] | None = None  # the action that the hint names, and the row it needs
 
@@ -90,7 +93,8 @@ class DemoBar(Vertical):
         return KeyHint(action.format_key(app), _(action.label), partial(app.perform, action), enabled, essential)
 
     def render_hint(self, demo: Demo) -> Cell:
-        model, tab = self.app.model, self.app.view.ID
+        model = self.app.model
+        tab = self.app.view.ID
         self.suggestion = None
         if demo.exit_reason is not None:
             return () if model.status is None else ((demo.exit_reason, "bad"),)  # otherwise it is below the tabs

@@ -29,9 +29,12 @@ class DetailPane(TextPane):
 
     def show_object(self, key: str) -> None:
         """Show the current state of the object with this row key."""
-        model, status = self.model, self.model.status
+        model = self.model
+        status = self.model.status
         if key != self._key:
-            self._key, self._outputs, self._output_state = key, [], None
+            self._key = key
+            self._outputs = []
+            self._output_state = None
             self.scroll_to(y=0, animate=False, immediate=True)
         if status is None or not key:
             self.show([])
@@ -42,13 +45,15 @@ class DetailPane(TextPane):
         self.show(lines + detail.render_latest_output(self._outputs, model.short_name))
 
     def _update_output(self) -> None:
-        model, status = self.model, self.model.status
+        model = self.model
+        status = self.model.status
         kind, __, name = self._key.partition(":")
         group_name, __, resource_name = name.partition("/") if kind == "resource" else (name, "", "")
         available = kind in ("group", "resource") and model.history_point is None and model.source.supports("output")
         group = next((g for g in status.groups if g.name == group_name), None) if available and status else None
         if group is None:
-            self._outputs, self._output_state = [], None
+            self._outputs = []
+            self._output_state = None
             self.workers.cancel_group(self, "output")
             return
         resources = [item for item in group.resources if item.agent != "address" and resource_name in ("", item.name)]

@@ -176,7 +176,8 @@ class GroupWizard(ModalScreen[None]):
         self.form = WizardForm(())
         self.is_validating = False
         self._fields: dict[Page, list[FormField]] = {}  # cached, because every keystroke updates all pages' marks
-        self._inventory_loaded, self._fence_agents_loaded = asyncio.Event(), asyncio.Event()
+        self._inventory_loaded = asyncio.Event()
+        self._fence_agents_loaded = asyncio.Event()
         self._validation_timer: Timer | None = None
         self._validated_request: ChangeRequest | None = None  # the one whose findings are shown
 
@@ -258,7 +259,8 @@ class GroupWizard(ModalScreen[None]):
 
     def suggest_web_server(self) -> None:
         """Fill in a web server that every node has and no group uses, unless that field has been shown or set."""
-        web_server, status = self.draft.web_server, self.model.status
+        web_server = self.draft.web_server
+        status = self.model.status
         if web_server and web_server is not self.page and SERVICE_KEY not in web_server.values and status is not None:
             resources = [resource for group in status.groups for resource in group.resources]
             used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
@@ -307,7 +309,8 @@ class GroupWizard(ModalScreen[None]):
         return self._fields[page]
 
     def _build_fields(self, page: Page) -> list[FormField]:
-        draft, source = self.draft, self.model.source
+        draft = self.draft
+        source = self.model.source
         if isinstance(page, WizardResource):
             return fields.build_resource_fields(
                 page, self.catalog, has_checks=draft.has_checks, has_meta=source.has_option("meta")
@@ -371,7 +374,8 @@ class GroupWizard(ModalScreen[None]):
 
     def store_form(self) -> None:
         """Copy the form's values to the draft."""
-        values, stored = self.form.values, self.get_values(self.page)
+        values = self.form.values
+        stored = self.get_values(self.page)
         changed = fields.find_edits(stored, values)
         if not changed:
             return
@@ -427,7 +431,8 @@ class GroupWizard(ModalScreen[None]):
 
     async def action_next(self) -> None:
         self.store_form()
-        resource, self.notice = self.resource, ""
+        resource = self.resource
+        self.notice = ""
         if resource is not None and resource.kind == "service" and parse_spec(resource.spec).kind == "agent":
             await self.replace_service(resource, parse_spec(resource.spec))  # an agent's name was typed
         elif errors := self.find_errors(self.page):
@@ -510,7 +515,8 @@ class GroupWizard(ModalScreen[None]):
 
     async def action_discard(self) -> None:
         self.model.group_drafts.pop(self.draft.group, None)
-        self.draft, self.notice = self.begin_draft(self.draft.group, self.draft.config), ""
+        self.draft = self.begin_draft(self.draft.group, self.draft.config)
+        self.notice = ""
         self.suggest_web_server()
         await self.show_page("basics")
 
@@ -648,7 +654,8 @@ class GroupWizard(ModalScreen[None]):
         partial_draft = self.build_partial_draft()
         if self.is_validating or partial_draft is None or not self.is_active or not self.draft.is_edited:
             return
-        request, result = partial_draft.build_request(), None
+        request = partial_draft.build_request()
+        result = None
         if request == self._validated_request:
             return
         self.is_validating = True
@@ -673,7 +680,9 @@ class GroupWizard(ModalScreen[None]):
 
     def show_problems(self) -> None:
         """Show the findings beside their fields, and errors in values that have been entered."""
-        problems, values, shorten = self.find_problems(self.page), self.get_values(self.page), self.model.shorten_names
+        problems = self.find_problems(self.page)
+        values = self.get_values(self.page)
+        shorten = self.model.shorten_names
         evident = {key: text for key, text in self.find_errors(self.page).items() if values.get(key)}
         missing = {key: text for key, text in self.form.errors.items() if not values.get(key) and text == _("required")}
         errors = {key: shorten(text) for key, text in problems.errors.items()} | missing | evident
@@ -689,7 +698,8 @@ class GroupWizard(ModalScreen[None]):
         return format_message("tui-wizard-edit", group=config.title or self.draft.group)
 
     def paint(self) -> None:
-        draft, resource = self.draft, self.resource
+        draft = self.draft
+        resource = self.resource
         self.paint_steps()
         self.template_table.display = self.page == "basics" and draft.template is not None
         if draft.template is not None and self.page == "basics":
@@ -726,7 +736,9 @@ class GroupWizard(ModalScreen[None]):
 
     def get_mark(self, page: Page) -> tuple[str, str]:
         """Return the glyph and tone for a page. A resource is marked as good only once the nodes have validated it."""
-        glyphs, problems, values = self.model.glyphs, self.find_problems(page), self.get_values(page)
+        glyphs = self.model.glyphs
+        problems = self.find_problems(page)
+        values = self.get_values(page)
         keys = {field.key for field in self.get_fields(page)} | ({""} if isinstance(page, WizardResource) else set())
         errors = self.find_errors(page)
         shown_errors = errors.keys() & self.form.errors.keys() if page is self.page else errors  # not while typing
@@ -753,7 +765,8 @@ class GroupWizard(ModalScreen[None]):
             button.set_class(index == current, "-current")
 
     def render_heading(self, resource: WizardResource) -> list[Cell]:
-        program, service = resource.program, self.catalog.services.get(resource.program)
+        program = resource.program
+        service = self.catalog.services.get(resource.program)
         if resource.kind not in ("service", "agent"):
             return [cell(resource.title, "title"), cell(format_message(f"tui-wizard-about-{resource.kind}"), "muted")]
         title: Cell = ((resource.title, "title"), (f"  {program}" if ":" in program else "", "muted"))
@@ -766,7 +779,8 @@ class GroupWizard(ModalScreen[None]):
 
     def render_messages(self) -> Iterator[Cell]:
         """Yield the notice and the findings that have no field on this page."""
-        glyphs, shorten = self.model.glyphs, self.model.shorten_names
+        glyphs = self.model.glyphs
+        shorten = self.model.shorten_names
         if self.notice:
             yield cell(self.notice, "warn")
         sources = [self.draft.problems, *([self.find_problems(self.resource)] if self.resource else [])]

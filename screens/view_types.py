@@ -135,7 +135,8 @@ class InputView(View):
         yield self.input
 
     def open_input(self) -> None:
-        self.input.value, self.input.display = "", True
+        self.input.value = ""
+        self.input.display = True
         self.input.focus()
 
     def close_input(self) -> None:

@@ -93,7 +93,8 @@ class WelcomeScreen(ModalScreen[None]):
         self.state: HostState = "checking"
         self.choices: list[WelcomeChoice] = []
         self._is_root = False  # on that host
-        self.state_line, self.menu = Static(markup=False, id="welcome-state"), OptionList()
+        self.state_line = Static(markup=False, id="welcome-state")
+        self.menu = OptionList()
 
     @property
     def source(self) -> StatusSource:
@@ -148,7 +149,8 @@ class WelcomeScreen(ModalScreen[None]):
         self.mark_selection()
 
     def list_choices(self, state: HostState) -> Iterator[WelcomeChoice]:
-        app, target = self.app, self.source.target
+        app = self.app
+        target = self.source.target
         if state == "stopped" and self._is_root and not setup.find_viewer_blocker(app):
             start = partial(setup.start_daemon, app, target)
             yield WelcomeChoice("s", _("Start hbcored"), _("Check this node, and start it"), start)

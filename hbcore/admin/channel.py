@@ -69,7 +69,9 @@ class LocalChannel:
         context = replace(self._context, reason=reason, wait=wait)
         if context.config_dir.resolve() != get_config_dir().resolve():  # an offline directory changes in one step
             return dispatch.apply_change(request, context, base, on_progress)
-        logs, job_id, offset = JobLogs(get_runtime_dir()), generate_job_id(), 0
+        logs = JobLogs(get_runtime_dir())
+        job_id = generate_job_id()
+        offset = 0
         with _report_interruption(on_progress):
             start_job(job_id, request, context, base)
             while True:
@@ -91,8 +93,10 @@ class RemoteChannel:
     def __init__(
         self, target: ConnectionTarget, config_dir: str, local_only: bool, host_key_prompt: HostKeyPrompt | None
     ) -> None:
-        self._target, self._host_key_prompt = target, host_key_prompt
-        self._config_dir, self._local_only = config_dir, local_only
+        self._target = target
+        self._host_key_prompt = host_key_prompt
+        self._config_dir = config_dir
+        self._local_only = local_only
         self._runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)  # not the thread's default loop
         self._connection = contextlib.AsyncExitStack()
         self._client: ApiClient | None = None

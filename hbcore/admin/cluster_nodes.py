@@ -63,7 +63,9 @@ def open_nodes(
     if own.node not in own.nodes:
         raise ControlError("nodes-not-configured", node=own.node)
     names = sorted({*own.nodes, *(node.name for node in (own.status.nodes if own.status else ()))})
-    channels, descriptions, errors = {own.node: first}, {own.node: own}, {}
+    channels = {own.node: first}
+    descriptions = {own.node: own}
+    errors = {}
     ssh_hosts = {own.node: first_host} if first_host else {}
 
     def add_node(host: str, expected: Sequence[str]) -> None:

@@ -36,7 +36,8 @@ def list_required_packets(config: ClusterConfig, local_ips: set[str]) -> list[Si
         config: The cluster configuration.
         local_ips: This host's addresses. A ucast line that names one of them is for the peers, and is skipped.
     """
-    heartbeats, connections = [], []
+    heartbeats = []
+    connections = []
     for link in (candidate for candidate in config.links if candidate.is_network and candidate.target not in local_ips):
         ipv6 = link.media in IPV6_MEDIA
         source = link.target if link.is_unicast else ""

@@ -130,7 +130,8 @@ def wait_until_started(names: Collection[str]) -> list[GroupStatus]:
     """Return the status of the groups once all run, or nothing happens any more."""
     started_at = last_active = time.monotonic()
     while True:
-        groups, now = [group for group in local_daemon.get_status().groups if group.name in names], time.monotonic()
+        groups = [group for group in local_daemon.get_status().groups if group.name in names]
+        now = time.monotonic()
         if any(group.state in ("starting", "stopping") for group in groups):
             last_active = now
         if all(g.state == "started" for g in groups) or now > min(

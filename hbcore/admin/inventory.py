@@ -45,7 +45,8 @@ UNMOUNTABLE_FSTYPES = (
 
 def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
     """Return the services, disks and OCF agents of this host, labeled with the name `node`."""
-    services, agents = list(list_services(config_dir, root)), list(list_ocf_agents(root))
+    services = list(list_services(config_dir, root))
+    agents = list(list_ocf_agents(root))
     return NodeInventory(
         node=node, services=services, disks=list(list_disks(root)), agents=agents, drbd_resources=list_drbd_resources()
     )

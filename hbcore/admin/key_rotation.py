@@ -75,11 +75,13 @@ def plan_rotation(nodes: ClusterNodes) -> ChangePlan:
                     return ApplyResult(
                         changed=changed, refusal=make_message("key-not-accepted", node=node, reason=error)
                     )
-                changed, bases[node] = True, compute_files_digest(request.files)
+                changed = True
+                bases[node] = compute_files_digest(request.files)
             on_progress(make_message(f"key-step-{index + 1}", nodes=names))
         return ApplyResult(changed=True, messages=[make_message("key-rotated", nodes=names)])
 
-    steps, details = [make_message("key-plan", nodes=names)], {"nodes": list(nodes.channels)}
+    steps = [make_message("key-plan", nodes=names)]
+    details = {"nodes": list(nodes.channels)}
     return ChangePlan(DraftResult(command="hbctl cluster rotate-key", steps=steps, details=details), apply)
 
 

@@ -32,7 +32,8 @@ async def describe_agent(name: str) -> AgentDetails:
 
 @contextmanager
 def _open_catalog() -> Iterator[AgentCatalog]:
-    node, config_dir = os.uname().nodename.lower(), get_config_dir()
+    node = os.uname().nodename.lower()
+    config_dir = get_config_dir()
     with tempfile.TemporaryDirectory() as temp_dir:
         yield AgentCatalog(
             AgentPaths(config_dir), UNIT_SUFFIXES, build_environment(node, config_dir, {}), Path(temp_dir)

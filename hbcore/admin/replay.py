@@ -88,7 +88,8 @@ def _replay_step(
         if not step.failure:
             raise
     result.steps += 1
-    node, names = header.node, engine.state.config.display_names
+    node = header.node
+    names = engine.state.config.display_names
     if at >= since:
         result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(node, names, effects)]
         if failure:
@@ -99,10 +100,8 @@ def _replay_step(
         return
     result.differing += 1
     if result.first_difference is None:
-        only_recorded, only_replayed = (
-            [item for item in step.effects if item not in effects],
-            [e for e in effects if e not in step.effects],
-        )
+        only_recorded = [item for item in step.effects if item not in effects]
+        only_replayed = [e for e in effects if e not in step.effects]
         failures = [[format_message("replay-failure", error=item)] if item else [] for item in (step.failure, failure)]
         result.first_difference = ReplayDifference(
             at,

@@ -182,7 +182,8 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
         ControlError: hbcored is not running (no-daemon), may not be signaled (not-permitted), or was not replaced
             (restart-refused), or the new daemon does not answer.
     """
-    requested_at, deadline = time.time(), time.monotonic() + RESTART_TIMEOUT_S
+    requested_at = time.time()
+    deadline = time.monotonic() + RESTART_TIMEOUT_S
     try:
         old_pid = instance_lock.signal_holder(runtime, signal.SIGUSR1 if by_systemd else signal.SIGUSR2)
     except PermissionError:

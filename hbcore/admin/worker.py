@@ -35,8 +35,10 @@ from hbcore.model.config import is_shared_secret
 
 
 def main() -> int:
-    config_dir, runtime_dir = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
-    method, request = sys.argv[1], sys.stdin.buffer.read()
+    config_dir = Path(os.environ["HBCORE_CONFIG"])
+    runtime_dir = Path(os.environ["HBCORE_RUNTIME"])
+    method = sys.argv[1]
+    request = sys.stdin.buffer.read()
     if method == "catch-up":
         _write_reply(version_sync.synchronize(config_dir, runtime_dir, msgspec.json.decode(request, type=SyncRequest)))
         return 0

@@ -155,7 +155,8 @@ class AgentCatalog:
         """Return a resource that uses the agent `spec`, for the lookup, or None if the name is invalid."""
         agent_class, colon, name = spec.partition(":")
         if not colon or agent_class not in AGENT_CLASSES:
-            agent_class, name = "script", spec
+            agent_class = "script"
+            name = spec
         if _AGENT_NAME.fullmatch(name) is None:
             return None
         if agent_class == "ocf":

@@ -54,9 +54,15 @@ class HookRunner:
         now_ns: Callable[[], int],
         format_message: Callable[..., str],
     ) -> None:
-        self._node, self._display_names, self._environment = node, display_names, environment
-        self._output_dir, self._pid_dir, self._outputs = output_dir, pid_dir, outputs
-        self._output_name, self._now_ns, self._format_message = output_name, now_ns, format_message
+        self._node = node
+        self._display_names = display_names
+        self._environment = environment
+        self._output_dir = output_dir
+        self._pid_dir = pid_dir
+        self._outputs = outputs
+        self._output_name = output_name
+        self._now_ns = now_ns
+        self._format_message = format_message
         self._spawn_lock = asyncio.Lock()
         self._running: dict[int, ScriptRun] = {}  # by operation ID
         self._canceled: set[int] = set()
@@ -85,7 +91,8 @@ class HookRunner:
         if result is NOT_RUN:
             return OperationFinished(run.op, OperationOutcome.LATE)
         outcome = OperationOutcome.OK if result.exit_code == 0 else OperationOutcome.FAILED
-        detail, raw = self._describe(run, result), output.encode_tail(result.output)
+        detail = self._describe(run, result)
+        raw = output.encode_tail(result.output)
         self._outputs.put(
             OutputRecord(
                 run.group,
@@ -104,7 +111,8 @@ class HookRunner:
         return OperationFinished(run.op, outcome, detail, result.duration_ns)
 
     async def _execute(self, run: RunHook) -> ScriptResult:
-        hook, account = run.hook, self._unused_accounts.pop((run.group, run.hook.user), None)
+        hook = run.hook
+        account = self._unused_accounts.pop((run.group, run.hook.user), None)
         env = {
             **self._environment,
             "HBCORE_GROUP": self._display_names.get(run.group, run.group),

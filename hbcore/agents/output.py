@@ -84,7 +84,8 @@ class OutputCapture:
         if os.fstat(self.fd).st_size > MAX_FILE_BYTES:
             self._saved_tail = self._read()
             os.ftruncate(self.fd, 0)
-            self._start_offset, self._was_emptied = 0, True
+            self._start_offset = 0
+            self._was_emptied = True
 
     def read_tail(self) -> str:
         """Return the last TAIL_BYTES of this run's output, sanitized and with known secrets masked."""

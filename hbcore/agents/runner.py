@@ -129,8 +129,11 @@ class ResourceRunner:
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
         """
-        self._run_director, self._find_full_disks = run_director, find_full_disks
-        self.run_drbd, self._run_query, self._secrets = run_drbd, run_query, secrets
+        self._run_director = run_director
+        self._find_full_disks = find_full_disks
+        self.run_drbd = run_drbd
+        self._run_query = run_query
+        self._secrets = secrets
         self._run_source_address = run_source_address
         self._addresses = addresses
         self._paths = paths

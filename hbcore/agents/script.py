@@ -138,7 +138,8 @@ class ScriptRun:
         """
         run = cls(Path(argv[0]), AgentClass.HEARTBEAT, (), "start", env)
         run._argv = list(argv)
-        run._account, run._reap_timeout_s = account, reap_timeout_s
+        run._account = account
+        run._reap_timeout_s = reap_timeout_s
         return run
 
     @property

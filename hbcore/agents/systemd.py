@@ -73,7 +73,9 @@ class SystemdDriver:
                 health check.
         """
         self._adopts_units = adopts_units
-        self._address, self._drop_in_dir, self._run_query = bus_address, drop_in_dir, run_query
+        self._address = bus_address
+        self._drop_in_dir = drop_in_dir
+        self._run_query = run_query
         self._bus: MessageBus | None = None
         self._systemd_sender = ""  # systemd's current unique bus name, or "" if it has none
         self._connect_lock = asyncio.Lock()

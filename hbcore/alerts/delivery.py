@@ -222,7 +222,8 @@ class _AppriseErrorHandler(logging.Handler):
             return
         text = record.getMessage()
         if cause := ERROR_PATTERN.search(text):
-            self.reason, self._has_specific_reason = cause[1] or cause[2], True
+            self.reason = cause[1] or cause[2]
+            self._has_specific_reason = True
         elif record.levelno >= logging.WARNING and not self._has_specific_reason:
             self.reason = text.rstrip(".")
 
@@ -248,7 +249,8 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
     """
     if not messages:
         return "", ""
-    title, more = localize(messages[0].texts[0]), len(messages) - 1
+    title = localize(messages[0].texts[0])
+    more = len(messages) - 1
     parts = []
     for message in messages:
         late = (

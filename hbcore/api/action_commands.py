@@ -17,7 +17,9 @@ def format_action(action: Action, display_names: Mapping[str, str]) -> str:
 
 
 def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[str | None]:
-    verb, node, group = action.verb, action.node, display_names.get(action.group or "", action.group)
+    verb = action.verb
+    node = action.node
+    group = display_names.get(action.group or "", action.group)
     match verb:
         case "maintenance-on" | "maintenance-off":
             mode = verb.removeprefix("maintenance-")

@@ -48,7 +48,8 @@ class JobLogWriter:
 
     def _append(self, entry: _JobEntry) -> bool:
         """Write a whole entry, or nothing and return False: a full file system must not interrupt the change."""
-        line, size = msgspec.json.encode(entry) + b"\n", os.fstat(self.fd).st_size
+        line = msgspec.json.encode(entry) + b"\n"
+        size = os.fstat(self.fd).st_size
         with contextlib.suppress(OSError):
             if os.write(self.fd, line) == len(line):
                 return True

@@ -36,12 +36,14 @@ class CommandChecker:
     """Runs the commands of `run` checks. A command never has two instances, even if one survives SIGKILL."""
 
     def __init__(self, environment: Mapping[str, str], pid_dir: Path) -> None:
-        self._environment, self._pid_dir = environment, pid_dir
+        self._environment = environment
+        self._pid_dir = pid_dir
         self._hung_runs: dict[tuple[str, str], ScriptRun] = {}  # by command and user
 
     async def run(self, check: HealthCheck) -> CheckResult:
         """Run the command as the user `check.login`. If this is canceled, its session is killed."""
-        argv, key = shlex.split(check.request), (check.request, check.login)
+        argv = shlex.split(check.request)
+        key = (check.request, check.login)
         if (earlier := self._hung_runs.get(key)) and earlier.hung:
             if survivors := earlier.hung.poll_survivors():
                 return make_result(False, "check-command-hangs", command=argv[0], pid=survivors[0])

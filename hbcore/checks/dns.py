@@ -30,13 +30,16 @@ async def check_dns(check: HealthCheck) -> CheckResult:
     import dns.rdatatype
     import dns.reversename
 
-    records, rcode = list[str](), dns.rcode.NOERROR
+    records = list[str]()
+    rcode = dns.rcode.NOERROR
     try:
         try:
             ip_address(check.request)
-            name, record_types = dns.reversename.from_address(check.request), ["PTR"]
+            name = dns.reversename.from_address(check.request)
+            record_types = ["PTR"]
         except ValueError:
-            name, record_types = dns.name.from_text(check.request), ["A", "AAAA"]
+            name = dns.name.from_text(check.request)
+            record_types = ["A", "AAAA"]
         for record_type in record_types:
             query = dns.message.make_query(name, record_type)
             reply = dns.message.from_wire(await _send_query(check, query.to_wire()))

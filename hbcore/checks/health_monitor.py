@@ -45,7 +45,8 @@ class ServerHealth(Struct):
         A state change requires `check.successes` consecutive successes or `check.failures` consecutive failures. The
         first result sets the initial state at once, unless it is a failure and `check.slow_start` is set.
         """
-        self.last_result, self.ran = result, True
+        self.last_result = result
+        self.ran = True
         self.streak = max(self.streak, 0) + 1 if result.ok else min(self.streak, 0) - 1
         if self.up is None:
             up = None if check.slow_start and -check.failures < self.streak < 0 else result.ok
@@ -53,7 +54,8 @@ class ServerHealth(Struct):
             up = self.streak >= check.successes or (self.up and self.streak > -check.failures)
         changed = up is not self.up
         if changed:
-            self.up, self.since_s = up, now_s
+            self.up = up
+            self.since_s = now_s
         return changed
 
 
@@ -70,7 +72,8 @@ class HealthMonitor:
         self, runner: CheckRunner, on_change: Callable[[HealthCheck, ServerHealth, bool | None], None]
     ) -> None:
         self.health: dict[HealthCheck, ServerHealth] = {}
-        self._runner, self._on_change = runner, on_change
+        self._runner = runner
+        self._on_change = on_change
         self._tasks: dict[HealthCheck, asyncio.Task[None]] = {}
         self._unchecked = set[HealthCheck]()
         self._all_checked = asyncio.Event()
@@ -112,7 +115,9 @@ class HealthMonitor:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _run_check_loop(self, check: HealthCheck) -> None:
-        health, count, retried = self.health[check], 0, False
+        health = self.health[check]
+        count = 0
+        retried = False
         due = time.monotonic()
         while True:
             connect_only = bool(check.connects and health.up and health.streak > 0 and count % (check.connects + 1))
@@ -120,7 +125,8 @@ class HealthMonitor:
             try:
                 result = await self._runner.run(check, "connect" if connect_only else "")
             except CheckNotRunError as error:
-                health.last_result, health.ran = make_result(False, "server-not-checked", reason=error), False
+                health.last_result = make_result(False, "server-not-checked", reason=error)
+                health.ran = False
             else:
                 late = not result.ok and time.monotonic() - started > check.timeout + TIMEOUT_SLACK_S
                 if late and not retried:  # this host stalled, so the server may have replied in time
@@ -130,7 +136,8 @@ class HealthMonitor:
                 was_up = health.up
                 if health.record(result, check, time.time()):
                     self._on_change(check, health, was_up)
-            count, health.finished_s = count + 1, time.monotonic()
+            count = count + 1
+            health.finished_s = time.monotonic()
             self._unchecked.discard(check)
             self._update_all_checked()
             due = max(due + check.interval * random.uniform(1 - JITTER, 1), time.monotonic())

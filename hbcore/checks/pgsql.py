@@ -99,7 +99,8 @@ class GuardedLoop:
 
     def __init__(self, reader: asyncio.StreamReader, transport: asyncio.WriteTransport) -> None:
         self.error: Exception | None = None
-        self._reader, self._transport = reader, transport
+        self._reader = reader
+        self._transport = transport
         self._loop = asyncio.get_running_loop()
         self._forwarder: asyncio.Task[None] | None = None
 

@@ -43,7 +43,9 @@ class CheckRunner:
             extra_kinds: The implementations of further kinds of check.
             http: Support HTTP checks. Their client takes more memory than all other checks together.
         """
-        self._uses_http, self._ping, self._clients = http, PingChecker(), AsyncExitStack()
+        self._uses_http = http
+        self._ping = PingChecker()
+        self._clients = AsyncExitStack()
         self._checkers: dict[str, CheckImplementation] = {
             **dict.fromkeys(LINE_PROTOCOLS, check_line_protocol),
             "connect": check_connect,

@@ -62,7 +62,8 @@ def review_and_apply(
 
 def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str = "") -> int:
     """Like `run_change`, for a plan that was made in this process, such as one that involves several hosts."""
-    preview, result = plan.preview, ApplyResult()
+    preview = plan.preview
+    result = ApplyResult()
     _raise_refusal(preview.refusal)
     if not invocation.json and not preview.has_errors:
         print_lines(format_preview(preview))

@@ -89,7 +89,8 @@ def format_status(
     lines += _format_partitions(status, colorize)
     if wide:
         return [*lines, "", *_format_details(status, colorize, age_s)]
-    groups, nodes = format_groups(status, status.groups, colorize), format_nodes(status, status.nodes, colorize)
+    groups = format_groups(status, status.groups, colorize)
+    nodes = format_nodes(status, status.nodes, colorize)
     replicas = ["", *format_replicas(status, status.replicas, colorize)] if status.replicas else []
     return [*lines, "", *groups, "", *nodes, *replicas, *_summarize_risks(status)]
 
@@ -558,7 +559,8 @@ def _build_resource_rows(items: Sequence[ResourceStatus], status: ClusterStatus)
 
 
 def _build_resource_row(item: ResourceStatus, status: ClusterStatus) -> Row:
-    age, failures = _format_age(item.since, status), _format_failures(item.failcount)
+    age = _format_age(item.since, status)
+    failures = _format_failures(item.failcount)
     return item.name, StateLabel(item.state), item.agent, item.detail, age, failures
 
 

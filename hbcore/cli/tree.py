@@ -160,7 +160,8 @@ class UnknownCommandError(click.UsageError):
 
     def __init__(self, parent: str, words: Sequence[str]) -> None:
         super().__init__(words[0])
-        self.parent, self.words = parent, words
+        self.parent = parent
+        self.words = words
 
 
 def _find_words(arguments: Sequence[str]) -> list[int]:
@@ -174,7 +175,8 @@ def _find_words(arguments: Sequence[str]) -> list[int]:
 
 def split_command(arguments: Sequence[str]) -> tuple[str, list[str]]:
     """Return the longest path of a command or group that the arguments name, and the words that follow it."""
-    path, words = "", [arguments[index] for index in _find_words(arguments)]
+    path = ""
+    words = [arguments[index] for index in _find_words(arguments)]
     while words and words[0] in list_children(path):
         path = f"{path} {words.pop(0)}".lstrip()
     return path, words

@@ -220,7 +220,8 @@ def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:
 
     In hbcore.yaml, a resource may be given by its text in haresources. In the result, it is always given by its name.
     """
-    groups, all_options = list(parsed.groups), []
+    groups = list(parsed.groups)
+    all_options = []
     indexes = {group.name: index for index, group in enumerate(groups)}
     for options in parsed.yaml.groups:
         if (index := indexes.get(options.group)) is None:
@@ -375,7 +376,8 @@ def _check_ping_nodes(ha: HaCf, report: ProblemReport) -> None:
 
 def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tuple[Timing, str]:
     """Return the standard timers, lengthened if a serial link is too slow for them, and their display name."""
-    times, name = STANDARD, "standard"
+    times = STANDARD
+    name = "standard"
     for link in links:
         if link.media is Media.SERIAL and not serial_timing.can_sustain_lease(times, group_count, link.baud):
             nearest = serial_timing.find_nearest_timing(times, group_count, link.baud)

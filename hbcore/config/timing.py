@@ -84,7 +84,8 @@ def resolve(
         else:
             settings[option] = TimerSetting(ns, line, yaml.report)
     if {"keepalive", "deadtime"} & settings.keys():
-        default, default_name = STANDARD, "standard"
+        default = STANDARD
+        default_name = "standard"
     base = PROFILES.get(profile, default)
     if profile:
         fixed = {"keepalive": base.keepalive_ns, "deadtime": base.deadtime_ns}
@@ -110,7 +111,8 @@ def resolve(
 
 def _apply_defaults(base: Timing, settings: Mapping[str, TimerSetting], *, has_profile: bool) -> Timing:
     explicit = {option: setting.ns for option, setting in settings.items()}
-    keepalive, deadtime = explicit.get("keepalive", base.keepalive_ns), explicit.get("deadtime", base.deadtime_ns)
+    keepalive = explicit.get("keepalive", base.keepalive_ns)
+    deadtime = explicit.get("deadtime", base.deadtime_ns)
     if not has_profile and "deadtime" not in explicit and "keepalive" in explicit:
         deadtime = max(base.deadtime_ns, HEARTBEATS_PER_DEADTIME * keepalive)
     if not has_profile and "keepalive" not in explicit and "deadtime" in explicit:
@@ -138,8 +140,10 @@ def _derive_keepalive(deadtime: int) -> int:
 
 
 def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_profile: bool) -> None:
-    keepalive_ns, deadtime_ns = timing.keepalive_ns, timing.deadtime_ns
-    keepalive, deadtime = settings.get("keepalive"), settings.get("deadtime")
+    keepalive_ns = timing.keepalive_ns
+    deadtime_ns = timing.deadtime_ns
+    keepalive = settings.get("keepalive")
+    deadtime = settings.get("deadtime")
     if keepalive and keepalive_ns < MIN_KEEPALIVE_NS:
         keepalive_ns = MIN_KEEPALIVE_NS  # check the other timers against the suggested value
         keepalive.report.error(

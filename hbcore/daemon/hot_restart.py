@@ -51,7 +51,8 @@ class HandoverCoordinator:
         Returns:
             The request and the reason to refuse it (None if there is none), or None if no answer is due.
         """
-        request, refusal = self.request, None
+        request = self.request
+        refusal = None
         if request is None:
             return None
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats

@@ -148,7 +148,8 @@ class DaemonLoop:
         )
         self._recorder = EngineRecorder(self._engine, state_dir, now, self._log)
         self._network = NetworkDriver(self._engine, self._pipe.send, self._on_addresses_observed, self._log)
-        addresses, arp = self._network.addresses, self._network.arp
+        addresses = self._network.addresses
+        arp = self._network.arp
         self._mounts = NetworkMountMonitor(self._engine.state.groups.values)
         self._link_diagnoser = LinkDiagnoser(config.links, addresses)
         self._link_monitors = [(peer, PeerLinkMonitor(peer)) for peer in self._engine.state.peers.values()]
@@ -614,11 +615,9 @@ class DaemonLoop:
                     peer_duplicate_macs,
                     sources,
                 ):
-                    self._inputs.counters, self._inputs.link_errors, self._inputs.own_links = (
-                        datagrams,
-                        link_errors,
-                        own_links,
-                    )
+                    self._inputs.counters = datagrams
+                    self._inputs.link_errors = link_errors
+                    self._inputs.own_links = own_links
                     self._inputs.rejected = rejected
                     self._log_realtime_error(realtime_error)
                     self._log_duplicate_names(duplicate_macs, peer_duplicate_macs)
@@ -670,7 +669,8 @@ class DaemonLoop:
     def _log_duplicate_names(self, duplicate_macs: tuple[bytes, ...], peer_duplicate_macs: tuple[bytes, ...]) -> None:
         """Log once when another host begins to send heartbeats under a node's name."""
         logged = {node for _, node, _ in find_duplicate_names(self._engine.state, self._inputs)}
-        self._inputs.duplicate_macs, self._inputs.peer_duplicate_macs = duplicate_macs, peer_duplicate_macs
+        self._inputs.duplicate_macs = duplicate_macs
+        self._inputs.peer_duplicate_macs = peer_duplicate_macs
         for code, node, macs in find_duplicate_names(self._engine.state, self._inputs):
             if node not in logged:
                 self._event_log.write(LogEvent(code, (("node", node), ("macs", macs)), "error", "failure", node))

@@ -184,7 +184,8 @@ def format_settings(settings: tuple[Setting, ...], hbctl: str) -> list[str]:
 
 def _parse_resources(text: str) -> dict[str, _Section]:
     """Return the section of each resource by name, or nothing if the text is malformed."""
-    stack, words = [_Section([""])], list[str]()
+    stack = [_Section([""])]
+    words = list[str]()
     for token in _TOKEN.findall(text):
         if token == "{" and words and len(stack) < MAX_DEPTH:
             stack[-1].children.append(section := _Section(words))

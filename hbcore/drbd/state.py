@@ -92,7 +92,8 @@ def _split_line(line: str) -> tuple[str, str, dict[str, str]]:
 def _summarize(objects: Mapping[str, list[dict[str, str]]]) -> ReplicaDetails:
     """Combine the objects of one resource. Raise KeyError or ValueError if a field is missing or invalid."""
     (resource,) = objects["resource"]
-    devices, peer_devices = objects.get("device", []), objects.get("peer-device", [])
+    devices = objects.get("device", [])
+    peer_devices = objects.get("peer-device", [])
     connection, *others = objects.get("connection") or [{"connection": "StandAlone", "role": "Unknown"}]
     if others:
         raise DrbdError("drbd-several-peers")

@@ -44,7 +44,8 @@ class EngineRecorder:
     """A wrapper that records each step of an engine. Every step, from the first, must go through it."""
 
     def __init__(self, engine: Engine, state_dir: Path, now_ns: int, log: LogCallback) -> None:
-        self._engine, self._log = engine, log
+        self._engine = engine
+        self._log = log
         self._executor = threads.start_pool(1, "recorder")
         self._files = RecordingFiles(state_dir / RECORDINGS_DIR)
         self._pending: list[RecordingHeader | RecordedStep] = []
@@ -123,8 +124,10 @@ class EngineRecorder:
         if self.is_idle():
             if self._write_future is not None:
                 self._write_future.result()
-            pending, self._pending = self._pending, []
-            self._flushed_ns, self._has_notable_effect = now_ns, False
+            pending = self._pending
+            self._pending = []
+            self._flushed_ns = now_ns
+            self._has_notable_effect = False
             self._write_future = self._executor.submit(self._files.write, pending)
 
 
@@ -153,7 +156,8 @@ class RecordingFiles:
                     self._open(batch[0])
                 self._append(batch)
         except OSError:
-            self._encoder, self.needs_rotation = None, True
+            self._encoder = None
+            self.needs_rotation = True
 
     def _open(self, header: RecordingHeader) -> None:
         self._close()
@@ -198,7 +202,8 @@ class RecordingFiles:
     def _close(self) -> None:
         if self._fd >= 0:
             os.close(self._fd)
-            self._fd, self._encoder = -1, None
+            self._fd = -1
+            self._encoder = None
 
 
 def split_by_file(

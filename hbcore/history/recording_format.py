@@ -209,7 +209,8 @@ def _read_lines(path: Path) -> Iterator[bytes]:
             fragments.append(first)
             for fragment in rest:
                 yield b"".join(fragments)
-                fragments, line_bytes = [fragment], 0
+                fragments = [fragment]
+                line_bytes = 0
             line_bytes, total_bytes = line_bytes + len(data), total_bytes + len(data)
             if line_bytes > MAX_LINE_BYTES or total_bytes > MAX_UNCOMPRESSED_BYTES:
                 raise InvalidRecordingError("too long")

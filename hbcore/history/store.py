@@ -94,7 +94,9 @@ class HistoryStore:
 
     def _sample_status(self, generation: int, get_status: Callable[[], ClusterStatus], now: float) -> None:
         if self._write_failed:
-            self._status, self._failed_at, self._write_failed = None, now, False
+            self._status = None
+            self._failed_at = now
+            self._write_failed = False
         alarmed = self._status is None or bool(self._status.alarms)
         idle = generation == self._generation and not self._has_new_event and now - self._changed_at > SETTLE_TIME_S
         if idle and now - self._sampled_at < (ALARM_SAMPLE_INTERVAL_S if alarmed else IDLE_SAMPLE_INTERVAL_S):
@@ -102,7 +104,9 @@ class HistoryStore:
                 self._unsynced = False
                 self._writer.put(b"")
             return
-        self._sampled_at, self._generation, self._has_new_event = now, generation, False
+        self._sampled_at = now
+        self._generation = generation
+        self._has_new_event = False
         if now - self._failed_at < WRITE_RETRY_DELAY_S:
             return
         current = status_delta.stabilize(get_status(), self._status)
@@ -124,7 +128,8 @@ class HistoryStore:
         self._status = current
 
     def _start_segment(self, status: ClusterStatus, now: float) -> None:
-        self._segment_bytes, self._segment_started_at = 0, now
+        self._segment_bytes = 0
+        self._segment_started_at = now
         self._append_record(HistoryRecord(at=status.at, snapshot=status, booted=self._booted))
         self._max_segment_bytes = max(SEGMENT_BYTES, 3 * self._segment_bytes)
         self._booted = False

@@ -78,7 +78,8 @@ class SystemdNotifier:
 
 def _parse_watchdog_interval_ns(environ: Mapping[str, str], *, successor: bool) -> int:
     """Return half of the watchdog timeout (sd_watchdog_enabled(3)), or 0 if this process is not being watched."""
-    timeout_us, pid = environ.get("WATCHDOG_USEC", ""), environ.get("WATCHDOG_PID", "")
+    timeout_us = environ.get("WATCHDOG_USEC", "")
+    pid = environ.get("WATCHDOG_PID", "")
     if not (timeout_us.isascii() and timeout_us.isdigit()) or (pid and pid != str(os.getpid()) and not successor):
         return 0
     return int(timeout_us) * 1000 // 2

@@ -44,7 +44,8 @@ class Watchdog:
         """
         if not self._path or now_ns < self._due_ns:
             return
-        self._due_ns, self._suspended = now_ns + FEED_INTERVAL_NS, False
+        self._due_ns = now_ns + FEED_INTERVAL_NS
+        self._suspended = False
         try:
             if self._fd < 0:
                 if _is_nowayout(self._path):
@@ -81,7 +82,9 @@ class Watchdog:
         if self._path and not self._suspended:
             self.feed(self._due_ns)  # only an open device can be disarmed
             self.stop()
-            self.error, self._due_ns, self._suspended = "not yet", 0, True
+            self.error = "not yet"
+            self._due_ns = 0
+            self._suspended = True
 
     def stop(self) -> None:
         """Disarm the watchdog and close the device."""

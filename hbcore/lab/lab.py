@@ -93,7 +93,8 @@ def _make_machine(name: str, hostname: str, number: int, interface: str = "eth0"
 
 def _set_node_names(config_dir: Path, nodes: Sequence[str]) -> None:
     """Rewrite the template configuration for `nodes`. The first one becomes the group's preferred node."""
-    ha_cf, haresources = config_dir / "ha.cf", config_dir / "haresources"
+    ha_cf = config_dir / "ha.cf"
+    haresources = config_dir / "haresources"
     other_lines = [line for line in ha_cf.read_text().splitlines() if not line.startswith("node")]
     ha_cf.write_text("\n".join([*other_lines, f"node {' '.join(nodes)}", ""]))
     haresources.write_text(f"{nodes[0]} {haresources.read_text().partition(' ')[2]}")
@@ -231,10 +232,12 @@ class Lab:
             LabError: An output exceeds `MAX_OUTPUT_BYTES`. Truncating it would mislead a caller that searches it.
         """
         if name == "client":
-            options, env = ["-t", str(self._containers[name].pid), "-u", "-n"], {**os.environ, "PATH": PATH}
+            options = ["-t", str(self._containers[name].pid), "-u", "-n"]
+            env = {**os.environ, "PATH": PATH}
         else:
             node = self.get_node(name)
-            options, env = ["-t", str(node.container.pid), "-m", "-u", "-i", "-n", "-p"], node.environment
+            options = ["-t", str(node.container.pid), "-m", "-u", "-i", "-n", "-p"]
+            env = node.environment
         # Use files instead of pipes, which a background process left by the program could keep open.
         with (
             TemporaryFile(dir=SANDBOX_DIR) as stdin,
@@ -301,7 +304,8 @@ class Lab:
     def set_foreign_host(self, active: bool) -> None:
         """Simulate an address conflict by adding the service address to a host outside the cluster, or undo that."""
         if active != self.foreign_host_active:
-            verb, ipv6 = "add" if active else "del", ":" in self.spec.address
+            verb = "add" if active else "del"
+            ipv6 = ":" in self.spec.address
             address = [
                 f"{self.spec.address}/{64 if ipv6 else 24}",
                 "dev",
@@ -334,7 +338,8 @@ class Lab:
         """Stop the capture and return its path and analysis, or None if no capture is running."""
         if self.capture is None:
             return None
-        capture, self.capture = self.capture, None
+        capture = self.capture
+        self.capture = None
         return {"file": f"{self.sandbox.external_root}{capture.file}", **capture.stop(self.client.resolve_name)}
 
     def get_state(self) -> dict[str, Any]:

@@ -212,7 +212,8 @@ class LabServer:
 
     async def _wait_served(self, command: LabCommand) -> LabResult:
         node = self.lab.get_node(str(command["by"])).machine.name if command.get("by") else None
-        timeout_s, steady_s = float(command.get("timeout", 30)), float(command.get("steady", 0.5))
+        timeout_s = float(command.get("timeout", 30))
+        steady_s = float(command.get("steady", 0.5))
         served = await self.lab.client.wait_served(node, timeout_s, steady_s, bool(command.get("page", True)))
         return {"served": served, "at": time.monotonic(), "client": asdict(self.lab.client.take_snapshot())}
 
@@ -348,7 +349,8 @@ class LabServer:
         return "on" if node.is_on else "off"
 
     def _emit_ready(self) -> None:
-        lab, root = self.lab, self.lab.sandbox.external_root
+        lab = self.lab
+        root = self.lab.sandbox.external_root
         nodes = {
             name: {
                 "host": node.machine.hostname,

@@ -73,9 +73,11 @@ class FloodDetector:
         if now_ns - self._window_started_ns >= SECOND:
             if self._count >= FLOOD_DATAGRAMS_PER_S:
                 self._filter_until_ns = now_ns + FILTER_DURATION_NS
-            self._count, self._window_started_ns = 0, now_ns
+            self._count = 0
+            self._window_started_ns = now_ns
         allowlist = frozenset(self._trusted) if now_ns < self._filter_until_ns else None
-        changed, self.allowlist = allowlist != self.allowlist, allowlist
+        changed = allowlist != self.allowlist
+        self.allowlist = allowlist
         return changed
 
 

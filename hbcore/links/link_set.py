@@ -54,7 +54,8 @@ class LinkSet:
         find_source: SourceFinder | None = None,
     ) -> None:
         """Prepare the configured links without opening them. For `submit_job` and `find_source`, see `UdpLinks`."""
-        self._cluster, self._node_count = config.cluster_id, len(config.nodes)
+        self._cluster = config.cluster_id
+        self._node_count = len(config.nodes)
         self._udp = UdpLinks(
             [link for link in config.links if link.is_network],
             config.timing,
@@ -117,7 +118,8 @@ class LinkSet:
             limit: The maximum number of UDP datagrams to read, and of reads from each serial port.
             keys: The authentication keys that are accepted.
         """
-        datagrams, frames = self._udp.drain(limit), self._serial.drain(limit)
+        datagrams = self._udp.drain(limit)
+        frames = self._serial.drain(limit)
         udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
         rejected = self._rejected_count + self._udp.stray_count
         rejected += sum(isinstance(message, RejectReason) for _, message in udp_messages)

@@ -221,7 +221,8 @@ class Pinger:
             try:
                 packet, ancillary, _, (source, *_) = self._sock.recvmsg(_MAX_PACKET_BYTES, ANCILLARY_BYTES)
             except BlockingIOError:
-                self._floor_ns, self.is_drained = floor_ns, True
+                self._floor_ns = floor_ns
+                self.is_drained = True
                 break
             except OSError:  # a pending socket error, which this call has cleared
                 continue

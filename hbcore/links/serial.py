@@ -232,7 +232,8 @@ def _configure_tty(fd: int, baud: int) -> None:
     if not os.isatty(fd):
         raise OSError(errno.ENOTTY, os.strerror(errno.ENOTTY))
     _, _, _, _, _, _, control_chars = termios.tcgetattr(fd)
-    control_chars[termios.VMIN], control_chars[termios.VTIME] = 1, 0
+    control_chars[termios.VMIN] = 1
+    control_chars[termios.VTIME] = 0
     speed = _SPEEDS[baud]
     termios.tcsetattr(
         fd, termios.TCSANOW, [0, 0, termios.CS8 | termios.CREAD | termios.CLOCAL, 0, speed, speed, control_chars]

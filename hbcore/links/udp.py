@@ -277,7 +277,8 @@ class _UdpSocket:
                 raise
         except OSError as error:
             return self._set_error(self._to_link_error(error, link))
-        self._sock, self._dropped = sock, 0
+        self._sock = sock
+        self._dropped = 0
         if self._allowlist is not None:
             flood_filter.set_filter(sock, self._allowlist)
         return self._set_error(None)

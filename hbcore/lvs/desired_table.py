@@ -144,11 +144,9 @@ def select_servers(
         healthy: The checks whose servers are up.
         maintenance: The servers that are listed in the maintenance directory.
     """
-    up, down, drained = (
-        dict[IpvsServerKey, IpvsServerOptions](),
-        dict[IpvsServerKey, IpvsServerOptions](),
-        dict[IpvsServerKey, IpvsServerOptions](),
-    )
+    up = dict[IpvsServerKey, IpvsServerOptions]()
+    down = dict[IpvsServerKey, IpvsServerOptions]()
+    drained = dict[IpvsServerKey, IpvsServerOptions]()
     for real in virtual.real_servers:
         server = to_server(virtual, real)
         is_healthy = build_check(virtual, real) in healthy

@@ -63,7 +63,8 @@ class LoadBalancer:
             log: Called for new errors, and when real servers go up or down.
             state_file: Where the managed services are recorded for the next process, or None.
         """
-        self.watcher, self.ipvs = watcher, IpvsSynchronizer(sync)
+        self.watcher = watcher
+        self.ipvs = IpvsSynchronizer(sync)
         self.virtuals: list[VirtualServiceConfig] = []
         self.maintenance: frozenset[LvsEndpoint] = frozenset()
         self.serving = False
@@ -199,7 +200,8 @@ class LoadBalancer:
         The services are also recorded as belonging to this load balancer, which allows it to delete them from IPVS
         later.
         """
-        config, self._maintenance_files = self.watcher.config or DirectorConfig(), self.watcher.list_maintenance()
+        config = self.watcher.config or DirectorConfig()
+        self._maintenance_files = self.watcher.list_maintenance()
         self.maintenance = frozenset(map(_parse_endpoint, self._maintenance_files))
         self._resolver.set_names(item.host for virtual in config.services for item in _list_endpoints(virtual))
         pairs = [(item, desired_table.resolve_virtual(item, self._resolver.addresses)) for item in config.services]
@@ -218,7 +220,8 @@ class LoadBalancer:
 
     def _update_checks(self) -> None:
         """Update the set of health checks. A server with a nonzero weight in the kernel's table starts as healthy."""
-        checks, up = set[HealthCheck](), set[HealthCheck]()
+        checks = set[HealthCheck]()
+        up = set[HealthCheck]()
         for virtual in self.virtuals:
             entry = self.ipvs.table.get(desired_table.to_service(virtual))
             active_ips = (

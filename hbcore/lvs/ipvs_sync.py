@@ -118,7 +118,8 @@ class IpvsSynchronizer:
     def _apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
         if self._ipvs is None:
             return
-        failed, errors = set[IpvsServiceKey](), list[Message]()
+        failed = set[IpvsServiceKey]()
+        errors = list[Message]()
         changes = list(desired_table.diff(self.table, desired, managed))
         for change in changes:
             if change.service in failed:
@@ -175,7 +176,8 @@ def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Messa
 
     ENOENT for a service means that its scheduler is unknown (ip_vs_ctl.c, ip_vs_add_service).
     """
-    service, reason = desired_table.format_service(change.service), os.strerror(error.errno or 0)
+    service = desired_table.format_service(change.service)
+    reason = os.strerror(error.errno or 0)
     if isinstance(change.settings, IpvsServiceOptions) and error.errno == errno.ENOENT:
         return make_message("lvs-no-scheduler", service=service, scheduler=change.settings.scheduler)
     server = format_endpoint(change.server.ip, change.server.port) if change.server else service

@@ -29,7 +29,8 @@ def build_director_status(balancer: LoadBalancer) -> LvsDirector:
 
 def _build_service(virtual: VirtualServiceConfig, balancer: LoadBalancer) -> LvsService:
     entry = balancer.ipvs.table.get(desired_table.to_service(virtual))
-    address, name = format_service(virtual), format_service(virtual, use_hostname=True)
+    address = format_service(virtual)
+    name = format_service(virtual, use_hostname=True)
     return LvsService(
         endpoint=address,
         name=name if name != address else "",

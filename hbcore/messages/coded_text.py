@@ -104,7 +104,8 @@ def ref_of(text: object) -> MessageRef | None:
 
 def is_within_limits(ref: MessageRef) -> bool:
     """True if a message's code and arguments are nested at most MAX_DEPTH deep and are no larger than MAX_SIZE."""
-    size, level = 0, [ref]
+    size = 0
+    level = [ref]
     for _ in range(MAX_DEPTH):
         nested = []
         for message in level:

@@ -14,7 +14,8 @@ class Plural(str):
 
     def __new__(cls, singular: str, plural: str, by: str = "count") -> Plural:
         self = super().__new__(cls, plural)
-        self.singular, self.by = singular, by
+        self.singular = singular
+        self.by = by
         return self
 
     def get_count(self, args: Mapping[str, object]) -> int:

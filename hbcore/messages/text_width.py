@@ -34,13 +34,17 @@ def split_tokens(text: str) -> list[str]:
 
 def wrap_text(text: str, cells: int, indent: str = "") -> list[str]:
     """Wrap text into lines of at most `cells`, and prefix all but the first with `indent`. Words are not split."""
-    lines, line, used = [], "", 0
+    lines = []
+    line = ""
+    used = 0
     for token in split_tokens(text):
         size = display_width(token)
         if used + size > cells and line.strip():
             lines.append(line.rstrip())
-            line, used = indent, display_width(indent)
+            line = indent
+            used = display_width(indent)
             if token.isspace():
                 continue
-        line, used = line + token, used + size
+        line = line + token
+        used = used + size
     return [*lines, line.rstrip()]

@@ -545,7 +545,8 @@ class GroupDef(Struct, frozen=True):
 
 
 def _resource_settings(resource: Resource) -> dict[str, object]:
-    address, policy = resource.address, resource.policy
+    address = resource.address
+    policy = resource.policy
     return {
         "name": resource.name,
         "agent": resource.agent,

@@ -80,5 +80,6 @@ class FlowTracker(Struct):
         resend_due = bool(self._known) and now_ns - self._last_sent_ns >= RESEND_INTERVAL_NS
         if not self.flows or (self.flows == self._last_sent and not resend_due):
             return False
-        self._last_sent, self._last_sent_ns = self.flows, now_ns
+        self._last_sent = self.flows
+        self._last_sent_ns = now_ns
         return True

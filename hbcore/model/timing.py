@@ -80,7 +80,9 @@ def compute_lease_timing(timing: Timing) -> LeaseTiming:
     Raises:
         ValueError: The lease would be shorter than a heartbeat interval plus the token lifetime, which is unsafe.
     """
-    deadtime, keepalive, token = timing.deadtime_ns, timing.keepalive_ns, timing.token_ns
+    deadtime = timing.deadtime_ns
+    keepalive = timing.keepalive_ns
+    token = timing.token_ns
     slack = max(timing.slack_ns, -(-deadtime // DRIFT_DIVISOR))
     length = min(timing.max_lease_ns or deadtime * 6 // 10, deadtime - keepalive - token - slack)
     if length < keepalive + token:

@@ -293,7 +293,8 @@ class PacemakerBackend:
         result = await self.wait_settled(self._register_goal(goal), timeout_s)
         if not group or not result.done:
             return result
-        failures, notice = list(result.messages), stop_reasons.find_cluster_blocker(self._snapshot)
+        failures = list(result.messages)
+        notice = stop_reasons.find_cluster_blocker(self._snapshot)
         status = self._observation.find_group(group)
         if notice is not None:  # the group was configured as requested, and starts once the blocker is gone
             failures = [] if all(item.code == "pcmk-result" for item in failures) else failures
@@ -316,7 +317,8 @@ class PacemakerBackend:
             return SettleResult(
                 done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(command_id))]
             )
-        action, deadline = submitted.goal.action, time.monotonic() + timeout_s
+        action = submitted.goal.action
+        deadline = time.monotonic() + timeout_s
         idle_polls = 0
         while time.monotonic() <= deadline:
             # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
@@ -354,7 +356,8 @@ class PacemakerBackend:
             return True
         _, actions = await planner.run_scheduler("--live-check")
         await self.refresh()
-        group_by_resource, goal = planner.map_resources_to_groups(self._status), submitted.goal
+        group_by_resource = planner.map_resources_to_groups(self._status)
+        goal = submitted.goal
         active = {
             group_by_resource.get(strip_clone_suffix(action.get("resource", "")))
             for action in actions or ()
@@ -390,7 +393,8 @@ class PacemakerBackend:
         only the links and fence devices are polled.
         """
         watcher = asyncio.create_task(self._run_crm_mon())
-        fast_poll_until_s, next_link_poll_s = 0.0, 0.0
+        fast_poll_until_s = 0.0
+        next_link_poll_s = 0.0
         try:
             while True:
                 with contextlib.suppress(TimeoutError):
@@ -483,7 +487,8 @@ class PacemakerBackend:
         self._refreshed_s = time.monotonic()
         self._operations = history.parse_operations(state.cib)
         if state.cib.get("epoch") != self._epoch:
-            self._epoch, self._next_fence_poll_s = state.cib.get("epoch"), 0.0
+            self._epoch = state.cib.get("epoch")
+            self._next_fence_poll_s = 0.0
         status = build_status(state, self._operations, time.time(), self._unlisted_nodes)
         # Pacemaker does not record when most problems began, so an alarm keeps the time at which it was first seen.
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]

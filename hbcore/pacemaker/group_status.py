@@ -73,7 +73,8 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
     by_resource: dict[str, list[OperationRecord]] = {}
     for record in operations:
         by_resource.setdefault(strip_clone_suffix(record.resource), []).append(record)
-    flags, bundled = snapshot.list_node_flags(), snapshot.mon.iterfind("resources/bundle/replica/resource")
+    flags = snapshot.list_node_flags()
+    bundled = snapshot.mon.iterfind("resources/bundle/replica/resource")
     containers = {resource.get("id") for resource in bundled}
     definitions = meta.index_resources(snapshot.cib)
     return ResourceContext(
@@ -91,7 +92,8 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
 
 def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, list[Alarm]]:
     """Return the status and the alarms of one child of crm_mon's `resources` element."""
-    name, elements = item.get("id", ""), list(item.iter("resource"))
+    name = item.get("id", "")
+    elements = list(item.iter("resource"))
     group = GroupStatus(
         name=name,
         state="stopped",
@@ -200,7 +202,8 @@ def _build_members(item: Element, parents: list[str], context: ResourceContext, 
     is_group = item.tag == "group"
     parents = [strip_clone_suffix(item.get("id", "")), *parents] if is_group else parents
     members: list[ResourceStatus] = []
-    predecessor, is_disabled = "", False
+    predecessor = ""
+    is_disabled = False
     for element in item.iter("resource"):
         member = _build_resource(element, parents, context, host, predecessor)
         is_disabled = _is_disabled(element) or (is_group and is_disabled)
@@ -333,7 +336,8 @@ def _list_missing(
     stopped = [instance for instance in configured if not _get_host(instance)]
     if item.tag == "bundle" or item.get("unique") == "true":
         return len(configured), [(instance, "", str(instances.index(instance))) for instance in stopped]
-    wanted, free = min(len(configured), len(context.clone_hosts)), [n for n in context.clone_hosts if n not in hosts]
+    wanted = min(len(configured), len(context.clone_hosts))
+    free = [n for n in context.clone_hosts if n not in hosts]
     stopped = stopped[: max(0, wanted - len(hosts))]
     if len(stopped) >= len(free):
         return wanted, [(instance, node, node) for instance, node in zip(stopped, free, strict=False)]
@@ -403,7 +407,8 @@ def _read_promoted_max(group: GroupStatus, context: ResourceContext) -> int | No
 def _check_primaries(group: GroupStatus, item: Element, context: ResourceContext) -> Alarm | None:
     """Return an alarm if fewer instances are promoted than could be. It is critical if there is no primary at all."""
     started = [placement for placement in group.placements if placement.state == "started"]
-    count, wanted = sum(placement.role == "promoted" for placement in started), min(group.promoted_max, len(started))
+    count = sum(placement.role == "promoted" for placement in started)
+    wanted = min(group.promoted_max, len(started))
     if count >= wanted:
         return None
     if any(element.get("target_role", "").lower() in UNPROMOTED_ROLES for element in item.iter("resource")):

@@ -97,7 +97,9 @@ def parse_operations(cib: Element) -> list[OperationRecord]:
 def _parse_operation(node: str, resource: str, op: Element) -> OperationRecord | None:
     key = op.get("transition-key", "").split(":")
     expected_code = key[2] if len(key) > 2 else "0"
-    exit_code, status, task = op.get("rc-code", "0"), op.get("op-status", OP_DONE), op.get("operation", "")
+    exit_code = op.get("rc-code", "0")
+    status = op.get("op-status", OP_DONE)
+    task = op.get("operation", "")
     outcome: Literal["good", "failed", "running"] = "failed"
     if status == OP_PENDING:
         outcome = "running"

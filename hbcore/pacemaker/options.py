@@ -87,7 +87,8 @@ async def fetch_cluster_properties() -> dict[str, OptionInfo]:
 def _parse_parameters(parameters: Iterable[Element]) -> dict[str, OptionInfo]:
     options: dict[str, OptionInfo] = {}
     for parameter in parameters:
-        name, content = parameter.get("name", ""), parameter.find("content")
+        name = parameter.get("name", "")
+        content = parameter.find("content")
         if content is not None and name not in MANAGED_PROPERTIES:
             choices = tuple(option.get("value", "") for option in content.iterfind("option"))
             summary = " ".join(parameter.findtext("shortdesc", "").replace("*** Advanced Use Only ***", "").split())

@@ -112,7 +112,8 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
 
     See crm_resource(8), crm_attribute(8) and stonith_admin(8).
     """
-    node, group = action.node or "", action.group or ""
+    node = action.node or ""
+    group = action.group or ""
     lifetime = ("--lifetime", f"PT{action.duration_s}S") if action.duration_s else ()  # an ISO 8601 duration
     resource = ["crm_resource", "--resource", group]
     cluster_maintenance = ["crm_attribute", "--type", "crm_config", "--name", "maintenance-mode"]
@@ -217,7 +218,8 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     Raises:
         ControlError: A tool timed out, or the temporary files could not be written.
     """
-    planned, status = await _build_plan(action, now), now.status
+    planned = await _build_plan(action, now)
+    status = now.status
     fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
     plan = replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation))
     return replace(planned, plan=replace(plan, command=format_action(action, status.display_names)))
@@ -401,7 +403,8 @@ def _get_destination(item: Element) -> str:
 
 
 def _explain_no_arrival(action: Action, now: Observation) -> Message:
-    group, node = now.find_group(action.group), action.node or ""
+    group = now.find_group(action.group)
+    node = action.node or ""
     assert group is not None, "only the move of a known group can fail to arrive"
     causes = collect_stop_causes(now.snapshot, now.operations, now.status.at)
     names = [group.name, *map(get_resource_id, group.resources)]
@@ -660,7 +663,8 @@ def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
 
 async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     """Predict where the groups would move, and whether quorum would remain, if these nodes failed or were cut off."""
-    status, quorum = now.status, forecast_quorum(now.snapshot, lost)
+    status = now.status
+    quorum = forecast_quorum(now.snapshot, lost)
     plan = ActionPlan(
         action=WHAT_IF_VERB, command="", generation=status.generation, effects=[], refusal=None, level=0, warnings=[]
     )
@@ -696,7 +700,8 @@ async def _simulate_node_failure(*nodes: str, has_quorum: bool) -> tuple[tools.T
     This takes two runs, because Pacemaker 3 computes no actions in the run that injects the failure.
     """
     with tools.private_temp_dir() as folder:
-        cib_path, fail_args = folder / "failed.xml", [arg for node in nodes for arg in ("--node-fail", node)]
+        cib_path = folder / "failed.xml"
+        fail_args = [arg for node in nodes for arg in ("--node-fail", node)]
         quorum_args = () if has_quorum else ("--quorum", "false")
         result = await tools.run(
             "crm_simulate", "--live-check", *fail_args, *quorum_args, "--save-output", str(cib_path)
@@ -809,7 +814,8 @@ def _build_role_effects(actions: Iterable[Element], group_by_resource: Mapping[s
     """Yield the changes of each clone's primaries: a move for a switchover, and otherwise a stop or a start."""
     changes: dict[str, tuple[dict[str, None], dict[str, None]]] = {}  # by group: the nodes that lose and gain the role
     for item in actions:
-        name, was_promoted = strip_clone_suffix(item.get("resource", "")), is_promoted_role(item.get("role", ""))
+        name = strip_clone_suffix(item.get("resource", ""))
+        was_promoted = is_promoted_role(item.get("role", ""))
         next_role = "" if item.get("action") == "stop" else item.get("next-role", item.get("role", ""))
         if was_promoted != is_promoted_role(next_role) and item.get("blocked") != "true":
             lost, gained = changes.setdefault(group_by_resource.get(name, name), ({}, {}))

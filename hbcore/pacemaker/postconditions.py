@@ -176,7 +176,8 @@ def _check_fenced(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 
 def _check_maintenance(goal: ActionGoal, now: Observation) -> Iterator[Message]:
-    action, is_wanted = goal.action, goal.action.verb == "maintenance-on"
+    action = goal.action
+    is_wanted = goal.action.verb == "maintenance-on"
     if action.group:
         yield from (_check_unmanaged if is_wanted else _check_managed)(goal, now)
         return
@@ -253,7 +254,8 @@ def _check_banned(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 
 def _check_override(goal: ActionGoal, now: Observation, kind: str) -> Iterator[Message]:
-    action, group = goal.action, _get_group(goal, now)
+    action = goal.action
+    group = _get_group(goal, now)
     overrides = {(item.group, item.node, item.kind) for item in now.status.location_overrides}
     if (action.group, action.node, kind) not in overrides and not (kind == "pin" and group.instances):
         yield make_message("pcmk-result-no-constraint", group=action.group, node=action.node)

@@ -30,8 +30,10 @@ class QuorumForecast(Struct, frozen=True):
 
 def build_quorum(snapshot: PacemakerSnapshot) -> Quorum:
     """Return the current quorum. Without Corosync's numbers, it has Pacemaker's verdict and one vote for each node."""
-    corosync, members = snapshot.corosync, _list_members(snapshot)
-    dc, options = snapshot.mon.find("summary/current_dc"), snapshot.mon.find("summary/cluster_options")
+    corosync = snapshot.corosync
+    members = _list_members(snapshot)
+    dc = snapshot.mon.find("summary/current_dc")
+    options = snapshot.mon.find("summary/cluster_options")
     by_pacemaker = dc is not None and dc.get("with_quorum") == "true"
     return Quorum(
         quorate=corosync["Quorate"] == "Yes" if "Quorate" in corosync else by_pacemaker,
@@ -44,7 +46,8 @@ def build_quorum(snapshot: PacemakerSnapshot) -> Quorum:
 
 def forecast_quorum(snapshot: PacemakerSnapshot, lost: Collection[str]) -> QuorumForecast:
     """Predict the quorum after these nodes fail at once. A quorum device is assumed to vote for the remaining nodes."""
-    quorum, members = build_quorum(snapshot), _list_members(snapshot)
+    quorum = build_quorum(snapshot)
+    members = _list_members(snapshot)
     remaining = {node_id for name, node_id in members.items() if name not in lost}
     if not quorum.needed:
         return QuorumForecast(quorum.quorate and bool(remaining), make_message("pcmk-quorum-unknown"))

@@ -62,7 +62,8 @@ def _is_excluded(causes: StopCauses, names: Sequence[str], node: str) -> bool:
 
 
 def _check_quorum(group: str, node: str, snapshot: PacemakerSnapshot) -> Message | None:
-    quorum, forecast = build_quorum(snapshot), forecast_quorum(snapshot, [node])
+    quorum = build_quorum(snapshot)
+    forecast = forecast_quorum(snapshot, [node])
     if forecast.is_kept or not quorum.needed or not quorum.quorate or quorum.mode == "ignore":
         return None
     return make_message("failover-no-votes", group=group, node=node, votes=forecast.votes, needed=quorum.needed)

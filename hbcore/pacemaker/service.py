@@ -111,7 +111,9 @@ class PacemakerService:
                 continue
             server = ApiServer(backend, group_roles=GROUP_ROLES, are_groups_read_only=backend.uses_acls)
             await server.start()
-            self._backend, self._server, self._error = backend, server, None
+            self._backend = backend
+            self._server = server
+            self._error = None
             try:
                 self._error = await backend.watch(server)
             finally:
@@ -142,7 +144,8 @@ class PacemakerService:
         if not self._is_member:
             self._relay_due.set()
         self._is_member, self._member_at_s = True, time.monotonic()
-        self._down_status, self._down_delay_s = None, DOWN_DELAY_S
+        self._down_status = None
+        self._down_delay_s = DOWN_DELAY_S
         for node in status.nodes:
             if node.contact == "lost" != self._contacts.get(node.name, "lost"):
                 self._log("peer-lost", "error", "node", node.name, node=node.name)
@@ -154,12 +157,15 @@ class PacemakerService:
     async def _observe_absence(self, *, is_stopping: bool) -> None:
         """Raise an alarm if this node has been out of the cluster for too long, unless an operator stopped it."""
         self._is_member = self._is_relay_current = False
-        node, alarms = self._event_log.node, self._down_status.alarms if self._down_status else []
+        node = self._event_log.node
+        alarms = self._down_status.alarms if self._down_status else []
         if not alarms and time.monotonic() - self._member_at_s >= self._down_delay_s:
             if is_stopping or (self._backend is None and await self._is_stopped_on_purpose()):
-                self._member_at_s, self._down_delay_s = time.monotonic(), JOIN_DELAY_S
+                self._member_at_s = time.monotonic()
+                self._down_delay_s = JOIN_DELAY_S
             elif self._down_status is not None:  # it was stopped on purpose, and has been started since
-                self._member_at_s, self._down_status = time.monotonic(), None
+                self._member_at_s = time.monotonic()
+                self._down_status = None
                 return
             else:
                 reason = self._error.coded if self._error else coded("pcmk-not-joined")
@@ -240,7 +246,8 @@ class PacemakerService:
 
     async def _alert_loop(self) -> None:
         """Run a dispatcher for the current targets. If hbcore.yaml is invalid and names none, they are kept."""
-        config_dir, reported = get_config_dir(), None
+        config_dir = get_config_dir()
+        reported = None
         task = asyncio.create_task(self._alerts.run())
         try:
             while True:
@@ -275,7 +282,8 @@ class PacemakerService:
             ):
                 with contextlib.suppress(ControlError):
                     await self._exchange_notices()
-                exchanged_at_s, self._is_relay_current = time.monotonic(), True
+                exchanged_at_s = time.monotonic()
+                self._is_relay_current = True
 
     async def _exchange_notices(self) -> None:
         notices = alert_relay.select_notices(self._event_log.query(None, MAX_EVENTS), self._alerts.incidents)

@@ -76,7 +76,8 @@ async def capture() -> PacemakerSnapshot:
         tools.run("corosync-cmapctl"),
         fetch_link_stats(),
     )
-    mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
+    mon_xml = _parse_result(mon)
+    cib_xml = _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
         raise ControlError("pcmk-stopped", output="no nodes found")
     pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password

@@ -86,9 +86,12 @@ def build_status(
         at: When the snapshot was taken, in Unix seconds.
         unlisted: The nodes for which `stonith_admin --list` has found no fence device, if it was asked.
     """
-    mon, cib, corosync = snapshot.mon, snapshot.cib, snapshot.corosync
+    mon = snapshot.mon
+    cib = snapshot.cib
+    corosync = snapshot.corosync
     context = collect_context(snapshot, operations, at)
-    dc, options = _find_or_empty(mon, "summary/current_dc"), _find_or_empty(mon, "summary/cluster_options")
+    dc = _find_or_empty(mon, "summary/current_dc")
+    options = _find_or_empty(mon, "summary/cluster_options")
     names_by_id = {node.get("id", ""): node.get("name", "") for node in mon.iterfind("nodes/node")}
     hostname = corosync.get(LOCAL_HOSTNAME_KEY, "")
     local_node = names_by_id.get(corosync.get("Node ID", "")) or (
@@ -111,7 +114,8 @@ def build_status(
     ]
     links = list(build_links(corosync, names_by_id))
     token_s = parse_int(corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)) / 1000
-    gaps, unfenceable = _find_protection_gaps(snapshot, options, groups), list[Message]()
+    gaps = _find_protection_gaps(snapshot, options, groups)
+    unfenceable = list[Message]()
     if not gaps and (names := redundancy.list_unfenceable_nodes(snapshot, groups, context, local_node, unlisted)):
         unfenceable = [make_message("pcmk-gap-node", nodes=", ".join(names))]
     fingerprint = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
@@ -216,7 +220,8 @@ def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterat
             node, link = key.removeprefix("stats.knet.node").split(".")[:2]
             if node == corosync.get("Node ID"):
                 continue  # each node has a link to itself
-            up, stem = value == "1", key.removesuffix("connected")
+            up = value == "1"
+            stem = key.removesuffix("connected")
             rtt_us = parse_int(corosync.get(stem + "latency_ave"))
             yield LinkStatus(
                 name=link,

@@ -192,12 +192,14 @@ def _find_node_blocker(causes: StopCauses, names: Sequence[str], node: str) -> s
 
 
 def collect_stop_causes(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> StopCauses:
-    mon, cib = snapshot.mon, snapshot.cib
+    mon = snapshot.mon
+    cib = snapshot.cib
     locations: dict[str, list[LocationConstraint]] = {}
     for location in constraints.parse_locations(cib, snapshot.list_node_attributes(), at):
         locations.setdefault(location.resource, []).append(location)
     last_failures = {(op.resource, op.node): op.reason for op in operations if op.outcome == "failed"}
-    options, resources = mon.find("summary/cluster_options"), meta.index_resources(cib)
+    options = mon.find("summary/cluster_options")
+    resources = meta.index_resources(cib)
     return StopCauses(
         cluster_blocker=find_cluster_blocker(snapshot),
         node_blockers={node.get("name", ""): _get_node_blocker_code(node) for node in mon.iterfind("nodes/node")},
@@ -223,8 +225,10 @@ def collect_stop_causes(snapshot: PacemakerSnapshot, operations: Sequence[Operat
 
 def find_cluster_blocker(snapshot: PacemakerSnapshot) -> Message | None:
     """Return the condition that prevents the cluster from starting any resource, or None."""
-    mon, cib = snapshot.mon, snapshot.cib
-    dc, options = mon.find("summary/current_dc"), mon.find("summary/cluster_options")
+    mon = snapshot.mon
+    cib = snapshot.cib
+    dc = mon.find("summary/current_dc")
+    options = mon.find("summary/cluster_options")
     if dc is None or dc.get("present") != "true":
         return make_message("pcmk-why-no-dc")
     if options is None:

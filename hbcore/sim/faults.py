@@ -71,7 +71,9 @@ def repair_all(world: SimWorld) -> None:
     del world.noises[1:]
     world.noises[0].loss = min(world.noises[0].loss, 0.01)
     for machine in world.machines:
-        machine.crash_point, machine.disk_latency_ns, machine.disk_full = None, MS, False
+        machine.crash_point = None
+        machine.disk_latency_ns = MS
+        machine.disk_full = False
         for key, agent in machine.agents.items():
             machine.agents[key] = replace(agent, failing=frozenset(), hanging=frozenset())
         if machine.paused:
@@ -144,7 +146,8 @@ def _cut_power(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
         if machine.powered:
             return
         if fault.detail == "wiped":
-            machine.kernel.stored, machine.kernel.incarnation = StoredState(), 0
+            machine.kernel.stored = StoredState()
+            machine.kernel.incarnation = 0
         elif fault.detail == "stale":
             machine.kernel.stored = world.first_stored.get(machine.index, stored)
         machine.boot()
@@ -241,7 +244,8 @@ def _degrade_disk(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
         machine.disk_latency_ns = fault.amount * MS
 
     def undo() -> None:
-        machine.disk_full, machine.disk_latency_ns = False, MS
+        machine.disk_full = False
+        machine.disk_latency_ns = MS
 
     return undo
 

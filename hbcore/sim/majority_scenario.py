@@ -303,7 +303,8 @@ def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:
     for machine in world.machines:
         if nodes is not None and machine.name not in nodes:
             continue
-        machine.disk_latency_ns, machine.disk_full = MS, False
+        machine.disk_latency_ns = MS
+        machine.disk_full = False
         machine.agents.clear()
         if machine.paused:
             machine.resume()

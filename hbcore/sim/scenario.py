@@ -126,7 +126,8 @@ def draw_plan(
         fault_weights,
         time_scale,
     )
-    check_accuracy, noisy = rng.chance(0.12), rng.chance(0.4)
+    check_accuracy = rng.chance(0.12)
+    noisy = rng.chance(0.4)
     # Four lost heartbeats in a row make a deadtime, so checking L3 needs a lower loss rate.
     loss = rng.uniform(0, 0.004 if check_accuracy else 0.05)
     noise = NetworkNoise(loss, rng.uniform(0, 0.05), rng.uniform(0, 5)) if noisy else NetworkNoise()
@@ -187,7 +188,8 @@ def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
     "non-exclusive" and "exclusive" have an address and a service. "plain" (non-exclusive) and "bare" (exclusive) have
     only a service. "drbd" is like "exclusive", on a DRBD volume.
     """
-    ip, exclusive = f"192.168.100.{100 + index}", kind not in ("non-exclusive", "plain")
+    ip = f"192.168.100.{100 + index}"
+    exclusive = kind not in ("non-exclusive", "plain")
     script = "mysqld" if exclusive else "httpd"
     service = Resource(script, "script", script)
     vip = Resource(ip, "address", "IPaddr", (), Address(ip, 24, SERVICE_INTERFACE))
@@ -329,7 +331,8 @@ def _draw_follow_up(rng: RandomStream, fault: FaultSpec, kind: str, target: Faul
 
 def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *, check_accuracy: bool) -> FaultSpec:
     config = target.config
-    node, device = int(rng.random() * 2), rng.choice(target.devices)
+    node = int(rng.random() * 2)
+    device = rng.choice(target.devices)
     durations = (
         target.draw_duration_ns(rng, 20, 900),
         target.draw_duration_ns(rng, 600, 4_000),
@@ -341,11 +344,13 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
     detail, amount = "", 0
     match kind:
         case "heartbeats":
-            device, detail = rng.choice([link.device for link in config.links]), rng.choice(("to", "from", "both"))
+            device = rng.choice([link.device for link in config.links])
+            detail = rng.choice(("to", "from", "both"))
         case "interface":
             detail = rng.choice(("down", "silent", "no-tx", "no-rx"))
         case "flap":
-            amount, duration_ns = int(rng.uniform(30, 900)), duration_ns or 5 * SECOND
+            amount = int(rng.uniform(30, 900))
+            duration_ns = duration_ns or 5 * SECOND
         case "noise":
             detail = rng.choice(("loss", "slow"))
             amount = int(rng.uniform(50, 500)) if detail == "loss" else int(rng.uniform(20, 900))

@@ -55,7 +55,8 @@ def shrink_plan(
         improved = False
         for smaller in _simpler_plans(plan):
             if try_candidate(smaller):
-                plan, improved = smaller, True
+                plan = smaller
+                improved = True
                 break
     return plan
 

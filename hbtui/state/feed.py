@@ -124,7 +124,8 @@ class StatusFeed:
         Raises:
             ControlError: A target is invalid. The previous sessions remain in use.
         """
-        sessions, tasks = self._sessions, self._tasks
+        sessions = self._sessions
+        tasks = self._tasks
         self.set_targets(targets)
         self.start()
         return _close_sessions(sessions.values(), tasks.values())
@@ -135,7 +136,8 @@ class StatusFeed:
         Until `switch_cluster` is called, the TUI shows a placeholder connection of the type `transport`, such as
         "demo".
         """
-        sessions, tasks = self._sessions, self._tasks
+        sessions = self._sessions
+        tasks = self._tasks
         self.set_targets(())
         self._model.store.add_source("").transport = transport
         await _close_sessions(sessions.values(), tasks.values())
@@ -164,7 +166,8 @@ class StatusFeed:
     # -- Updates -------------------------------------------------------------------------------------------------------
 
     async def _read_updates(self, target: str) -> None:
-        source, session = self._model.store.sources[target], self._sessions[target]
+        source = self._model.store.sources[target]
+        session = self._sessions[target]
         async with contextlib.aclosing(session.stream_updates()) as updates:
             async for update in updates:
                 self._apply_update(source, session, update)
@@ -174,7 +177,10 @@ class StatusFeed:
         model = self._model
         match update:
             case Connected():
-                source.phase, source.attempts, source.reason, source.error_code = "live", 0, "", ""
+                source.phase = "live"
+                source.attempts = 0
+                source.reason = ""
+                source.error_code = ""
                 source.role, source.node = update.hello.role, update.hello.node
                 source.capabilities, source.transport = update.hello.capabilities, _get_transport(session.target)
                 if source.status is not None:
@@ -216,7 +222,8 @@ class StatusFeed:
 
     def _update_peer_sessions(self) -> None:
         """Keep a session with each node to which no target leads, and choose those that stand by."""
-        store, now = self._model.store, self._model.clock()
+        store = self._model.store
+        now = self._model.clock()
         named = [source for source in store.sources.values() if not source.discovered]
         entry = next((source for source in named if source.status is not None), None)
         if entry is None or any(source.phase == "connecting" and not source.node for source in named):
@@ -229,7 +236,8 @@ class StatusFeed:
             missing.discard(source.node)
         for node in sorted(missing):
             self._add_peer_session(node, entry)
-        discovered, displayed = self._list_discovered(), self._model.live_source
+        discovered = self._list_discovered()
+        displayed = self._model.live_source
         standbys = [source for source in discovered if source.phase == "live" and source.age(now) < source.max_age_s]
         standbys = sorted(standbys, key=lambda source: not source.is_quorate)[:STANDBY_SESSIONS]
         for source in discovered:
@@ -279,7 +287,8 @@ class StatusFeed:
         """Look for another connection when the last one is lost, which no update announces."""
         while True:
             await asyncio.sleep(SUPERVISE_INTERVAL_S)
-            now, sources = self._model.clock(), self._model.store.sources
+            now = self._model.clock()
+            sources = self._model.store.sources
             if not self._nodes:
                 continue
             occasion = ""

@@ -86,9 +86,12 @@ class AppModel(Struct):
 
     def reset(self) -> None:
         """Discard the previous cluster's state, selection and undo IDs before connecting to another."""
-        self.store, self._merged_key = StatusStore(), None
+        self.store = StatusStore()
+        self._merged_key = None
         self.node_views = NodeViewSet()
-        self.selection, self.overview_selection, self.history_point = "", "", None
+        self.selection = ""
+        self.overview_selection = ""
+        self.history_point = None
         self.expanded_groups.clear()
         self.group_drafts.clear()
         self.log.clear_undo()
@@ -119,7 +122,8 @@ class AppModel(Struct):
     @property
     def events(self) -> Sequence[ClusterEvent]:
         """The events of all nodes without duplicates, and a summary of each finished failover, oldest first."""
-        reported, finished = self._reported_events, [item for item in self.failovers if item.until is not None]
+        reported = self._reported_events
+        finished = [item for item in self.failovers if item.until is not None]
         key = self.store.event_count, len(reported), reported[-1:], len(finished), finished[-1:], self.glyphs
         if key != self._merged_key:
             summaries = [failover.build_event(item, self.glyphs) for item in finished]
@@ -167,7 +171,8 @@ class AppModel(Struct):
 
     def _list_responding(self) -> list[str]:
         """Return the nodes whose own status is not overdue. In a large cluster, most are polled only now and then."""
-        now, sources = self.clock(), self.store.sources.values()
+        now = self.clock()
+        sources = self.store.sources.values()
         return [source.node for source in sources if source.status is not None and source.age(now) < source.max_age_s]
 
     def build_view(self, width: int = 76) -> ViewContext:
@@ -237,9 +242,11 @@ class AppModel(Struct):
 
         The banner always reflects the live state, even while history is being viewed.
         """
-        source, status = self.live_source, self.live_source.status
+        source = self.live_source
+        status = self.live_source.status
         if status is None or not any(contradiction.confirmed for contradiction in self.node_views.contradictions):
-            dual_run, names = self.node_views.dual_run, [node.name for node in status.nodes] if status else []
+            dual_run = self.node_views.dual_run
+            names = [node.name for node in status.nodes] if status else []
             return (
                 split_brain_banner.render_resolved(dual_run, formatting.build_short_names(names), self.glyphs, width)
                 if dual_run is not None

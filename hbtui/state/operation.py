@@ -168,7 +168,9 @@ class Operation:
             code = "tui-plan-changed" if refusal.code == "state-changed" else "tui-plan-refused"
             return Outcome("rejected", format_message(code, reason=refusal.text))
         self.preview = response.plan
-        entry, store, started_at = self._record_acceptance(), self.model.store, self.model.clock()
+        entry = self._record_acceptance()
+        store = self.model.store
+        started_at = self.model.clock()
         try:
             while True:
                 client = self.model.get_client(self.target)
@@ -180,7 +182,8 @@ class Operation:
             entry.command_id = 0  # only the lost daemon knew this ID
             entry.caveat = format_message("tui-plan-unknown", reason=str(error))
             if self.model.store is store and await self._observe_effects(response.plan.effects):
-                entry.caveat, entry.result = "", None
+                entry.caveat = ""
+                entry.result = None
                 return Outcome("done", self._format_elapsed("tui-plan-done", started_at))
             return Outcome("failed", entry.caveat)
         code = "tui-plan-timeout"
@@ -191,7 +194,9 @@ class Operation:
 
     async def _observe_effects(self, effects: Sequence[PlannedEffect]) -> bool:
         """True if a fresh status, usually that of another node, shows all the effects in time."""
-        model, store, lost_at = self.model, self.model.store, self.model.clock()
+        model = self.model
+        store = self.model.store
+        lost_at = self.model.clock()
         expected = [effect for effect in effects if effect.kind not in ("keep", "override")]
         for _ in range(round(OBSERVE_TIMEOUT_S / OBSERVE_INTERVAL_S) if expected else 0):
             await asyncio.sleep(OBSERVE_INTERVAL_S)
@@ -211,7 +216,8 @@ class Operation:
         started_at = self.model.clock()
         result = await self.model.apply(self.target, request, draft, on_progress, reason)
         if result.refusal is not None and not result.changed:
-            self.accepted, self.progress = False, ""
+            self.accepted = False
+            self.progress = ""
             return Outcome("rejected", result.refusal.text)
         entry = self._record_acceptance()
         if result.refusal is not None:

@@ -117,7 +117,8 @@ def render_detail(
 ) -> Lines:
     """Return the selected row in full, the advice for a split brain, and each node's view."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
-    views, contradictions = node_views.by_node(store), node_views.contradictions
+    views = node_views.by_node(store)
+    contradictions = node_views.contradictions
     confirmed = [item for item in contradictions if item.confirmed]
     explanation: Lines = []
     if isinstance(selected, IncidentEntry) and selected.is_conflict:  # the nodes' views matter most, so they come first

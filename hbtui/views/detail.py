@@ -147,7 +147,8 @@ def render_latest_output(outputs: Sequence[OperationOutput], shorten: Callable[[
 
 def _summarize_output(output: OperationOutput, shorten: Callable[[str], str]) -> tuple[str, str]:
     exit_text = format_message("tui-output-exit", exit=output.exit_code) if output.exit_code is not None else ""
-    operation, outcome = f"{output.event or output.operation} {output.resource}", _(output.outcome)
+    operation = f"{output.event or output.operation} {output.resource}"
+    outcome = _(output.outcome)
     summary = format_message("tui-output-header", operation=operation, node=shorten(output.node), outcome=outcome)
     return summary + exit_text, "bad" if output.outcome in ("failed", "unknown") else "strong"
 
@@ -278,8 +279,10 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
 def _render_replicas(replicas: Sequence[ReplicaStatus], view: ViewContext) -> Lines:
     lines: Lines = []
     for replica in replicas:
-        style, progress = get_state_style(REPLICA_STYLES, replica.state), format_progress(replica)
-        glyph, name = view.glyphs[style.glyph] + " ", f"{replica.resource}  {replica.node}  "
+        style = get_state_style(REPLICA_STYLES, replica.state)
+        progress = format_progress(replica)
+        glyph = view.glyphs[style.glyph] + " "
+        name = f"{replica.resource}  {replica.node}  "
         lines.append(((glyph, style.tone), (name, "text"), (f"{style.label} {progress}".rstrip(), style.tone)))
         if replica.reported_by:
             lines.append(((f"  {replica.role}  {replica.disk}  {replica.connection}".rstrip(), "text"),))
@@ -291,7 +294,8 @@ def _render_replicas(replicas: Sequence[ReplicaStatus], view: ViewContext) -> Li
 def _render_checks(status: ClusterStatus, checks: Sequence[CheckStatus], view: ViewContext) -> Lines:
     lines: Lines = []
     for check in checks:
-        style, age = get_state_style(CHECK_STYLES, check.state), seconds_since(status, view, check.checked_at)
+        style = get_state_style(CHECK_STYLES, check.state)
+        age = seconds_since(status, view, check.checked_at)
         name = check.name or format_message("show-check-all")
         lines.append(
             (

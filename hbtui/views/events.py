@@ -65,7 +65,8 @@ def build_rows(events: Iterable[ClusterEvent], nodes: Sequence[str], now: float,
 
     `now` is in Unix seconds.
     """
-    names, with_date = tuple(nodes), width >= DATE_MIN_WIDTH
+    names = tuple(nodes)
+    with_date = width >= DATE_MIN_WIDTH
     return [_build_row(event, names, with_date=with_date, is_old=now - event.at >= RECENT_S) for event in events]
 
 
@@ -76,7 +77,8 @@ def format_event_time(at: float, *, is_old: bool) -> str:
 
 @lru_cache(maxsize=4096)  # twice the number of events that are kept
 def _build_row(event: ClusterEvent, nodes: tuple[str, ...], *, with_date: bool, is_old: bool) -> Row:
-    short_names, style = _build_short_names(nodes), get_state_style(SEVERITY_STYLES, event.severity)
+    short_names = _build_short_names(nodes)
+    style = get_state_style(SEVERITY_STYLES, event.severity)
     time_cell = cell(format_datetime(event.at) if with_date else format_event_time(event.at, is_old=is_old), "muted")
     node_cell = cell(short_names.get(event.node, event.node), "muted")
     return Row(event_key(event), (time_cell, cell(style.label, style.tone), node_cell, describe(event, short_names)))

@@ -47,7 +47,8 @@ def _format_route(failovers: Sequence[Outage], glyphs: Glyphs) -> str:
 
 
 def _describe_finished(failovers: Sequence[Outage], glyphs: Glyphs) -> str:
-    first, groups = failovers[0], _format_groups(failovers)
+    first = failovers[0]
+    groups = _format_groups(failovers)
     if first.source == first.destination:
         code = "tui-failover-restarted" if first.is_planned else "tui-failover-recovered"
         text = format_message(code, groups=groups, node=first.source)

@@ -134,12 +134,14 @@ def build_rows(
     styles = {node.name: get_state_style(NODE_STYLES, node.state) for node in status.nodes}
     rows = []
     for entry in entries:
-        style, info = styles[entry.node], entry.info
+        style = styles[entry.node]
+        info = entry.info
         name: Cell = ((f"{view.glyphs[style.glyph]} ", style.tone), (short_names[entry.node], "strong"))
         name, method = (EMPTY_CELL, EMPTY_CELL) if entry.index else (name, _render_method(entry.method))
         agent = cell(entry.agent) if entry.agent else cell("-", "muted")
         check = _render_last_check(entry, tests, view)
-        level, device = cell(str(info.level) if info else ""), cell(_format_address(info) if info else "", "muted")
+        level = cell(str(info.level) if info else "")
+        device = cell(_format_address(info) if info else "", "muted")
         cells = (name, agent, check) if view.width < 70 else (name, method, level, agent, check, device)
         rows.append(Row(entry.key, cells))
     return rows

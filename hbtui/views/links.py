@@ -169,7 +169,8 @@ def render_paths(paths: Sequence[Path], statuses: StatusByNode, latencies: Laten
     cell_count = max(0, min(MAX_BUCKETS, view.width - name_width - 22))
     lines: Lines = []
     for path, name in zip(shown, names, strict=True):
-        item, style = path.status, path.style
+        item = path.status
+        style = path.style
         series = latencies.for_node(path.node).get(
             link_key(item) if isinstance(item, LinkStatus) else f"ping:{item.name}"
         )

@@ -251,7 +251,8 @@ class GroupTable:
             resources = matches[group.name] or (group.resources if group.name in expanded else ())
             has_checks = group.has_checks or group.name in checked or bool(group.health)
             check = get_check_state(status, group) if has_checks else ""
-            uptime, override = _format_uptime(status, view, group), overrides.get(group.name, "")
+            uptime = _format_uptime(status, view, group)
+            override = overrides.get(group.name, "")
             members = [
                 (item, get_check_state(status, group, item.name) if check else "", _format_uptime(status, view, item))
                 for item in resources
@@ -314,7 +315,8 @@ class GroupTable:
         *,
         expanded: bool,
     ) -> Row:
-        nodes, addresses = group.nodes, _format_addresses(group)
+        nodes = group.nodes
+        addresses = _format_addresses(group)
         if 0 < group.started_instances < group.instances:
             text = format_message("pcmk-instances-short", running=group.started_instances, wanted=group.instances)
             location = cell(text, "warn")

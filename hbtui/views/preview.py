@@ -83,7 +83,8 @@ def render_steps(
 ) -> list[Cell]:
     """Return the planned steps in at most `max_lines` lines. `get_mark` returns the progress mark of an effect."""
     indent = LABEL_WIDTH - 2  # the mark takes two cells
-    effects, lines = preview.effects, list[Cell]()
+    effects = preview.effects
+    lines = list[Cell]()
     new_names = preview.display_names if isinstance(preview, DraftResult) else None
     if max_lines is not None and len(effects) > max_lines // 2:  # what does not fit should be the least important
         effects = sorted(effects, key=lambda effect: (effect.kind != "blocked", effect.kind in ("keep", "override")))

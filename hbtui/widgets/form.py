@@ -203,7 +203,8 @@ class Toggle(Widget, can_focus=True):
 
     def __init__(self, text: str, is_on: bool) -> None:
         super().__init__()
-        self.text, self.is_on = text, is_on
+        self.text = text
+        self.is_on = is_on
 
     def render(self) -> Content:
         return Content.assemble("[x] " if self.is_on else "[ ] ", (self.text, "dim"))
@@ -234,7 +235,8 @@ class FormRow(VerticalGroup):
 
     def __init__(self, form: Form, field: FormField, value: str, label_width: int) -> None:
         super().__init__()
-        self.form, self.field = form, field
+        self.form = form
+        self.field = field
         self.input: TextInput | ChoiceInput | Toggle
         if field.kind == "choice":
             self.input = ChoiceInput(field, value)
@@ -401,7 +403,8 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
 
         def __init__(self, form: Form, key: str) -> None:
             super().__init__()
-            self.form, self.key = form, key
+            self.form = form
+            self.key = key
 
         @property
         def control(self) -> Form:
@@ -599,7 +602,8 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
 
     def action_advance(self) -> None:
         """Move to the next field, or submit the form from the last one."""
-        rows, current = [row for row in self.rows.values() if row.display], self._find_focused_row()
+        rows = [row for row in self.rows.values() if row.display]
+        current = self._find_focused_row()
         if current in rows[:-1]:
             rows[rows.index(current) + 1].input.focus()
         else:

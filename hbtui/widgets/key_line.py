@@ -51,7 +51,8 @@ class KeyLine(Widget):
     def show(self, hints: Sequence[KeyHint], prefix: str = "") -> None:
         """Replace the hints and the text before them. The line is repainted only if it looks different."""
         old = self._describe()
-        self.hints, self.prefix = hints, prefix
+        self.hints = hints
+        self.prefix = prefix
         if self._describe() != old:
             self.refresh()
 
@@ -60,7 +61,8 @@ class KeyLine(Widget):
 
     def _place_hints(self) -> Iterator[tuple[int, KeyHint]]:
         """Yield the hints that fit, each with its first column."""
-        hints, column = list(self.hints), display_width(self.prefix)
+        hints = list(self.hints)
+        column = display_width(self.prefix)
         for hint in reversed(self.hints):
             if not hint.essential and column + sum(h.width + len(GAP) for h in hints) - len(GAP) > self.size.width:
                 hints.remove(hint)

@@ -98,11 +98,13 @@ class LineView(ScrollView, can_focus=True):
 
         With `cursor`, the line is highlighted as the cursor row.
         """
-        segments, remaining = [], width
+        segments = []
+        remaining = width
         for text, tone in runs:
             size = cell_len(text)
             if size > remaining:
-                text, size = set_cell_size(text, max(0, remaining - 1)) + self.glyphs.ellipsis, remaining
+                text = set_cell_size(text, max(0, remaining - 1)) + self.glyphs.ellipsis
+                size = remaining
             segments.append(Segment(text, self.resolve_style("muted" if self.stale else tone, cursor)))
             remaining -= size
             if remaining <= 0:

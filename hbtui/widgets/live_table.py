@@ -31,7 +31,8 @@ _JUMP_ROWS = 1_000_000
 @lru_cache(maxsize=64)
 def fit_columns(columns: tuple[Column, ...], width: int) -> tuple[list[int], int]:
     """Return the width of each column and of the gaps, in cells. The column of width 0 gets the remaining space."""
-    fixed, gaps = sum(column.width for column in columns), len(columns) - 1
+    fixed = sum(column.width for column in columns)
+    gaps = len(columns) - 1
     flexible = MIN_FLEXIBLE_WIDTH if any(not column.width for column in columns) else 0
     gap = 2 if fixed + 2 * gaps + flexible <= width else 1
     return [column.width or max(4, width - fixed - gap * gaps) for column in columns], gap
@@ -117,7 +118,8 @@ class LiveTable(LineView):
         """Replace the contents. If the columns and row count are unchanged, repaint only the rows that differ."""
         if rows is self.rows and columns == self.columns:
             return
-        old_rows, old_index = self.rows, self.cursor_index
+        old_rows = self.rows
+        old_index = self.cursor_index
         at_top = self.follow_top and (not old_rows or old_index == self._nearest_selectable(0, 1))
         self.rows = rows
         self._index_by_key = {row.key: index for index, row in enumerate(rows)}
@@ -186,7 +188,8 @@ class LiveTable(LineView):
         self.post_message(self.Highlighted(self, key))
 
     def _scroll_into_view(self, index: int) -> None:
-        height, top = self.size.height - self.header_height, self.scroll_offset.y
+        height = self.size.height - self.header_height
+        top = self.scroll_offset.y
         if height <= 0:
             return
         if index < top:

@@ -134,9 +134,11 @@ class GroupDraft:
         disk = next((item for item in self.resources[self.resources.index(volume) :] if item.kind == "disk"), None)
         if disk is None or disk.original is not None:
             return
-        own, current = devices.get(volume.values.get(DRBD_KEY, ""), ()), disk.values.get(DEVICE_KEY, "")
+        own = devices.get(volume.values.get(DRBD_KEY, ""), ())
+        current = disk.values.get(DEVICE_KEY, "")
         if current not in own and (not current or any(current in known for known in devices.values())):
-            disk.values[DEVICE_KEY], disk.problems = own[0] if own else "", None
+            disk.values[DEVICE_KEY] = own[0] if own else ""
+            disk.problems = None
 
     def prepare_check(self, resource: WizardResource | None) -> tuple[WizardResource | None, str]:
         """Return the resource whose health check to edit, or None for the group's own, and the key of its field.
@@ -211,8 +213,10 @@ class GroupDraft:
                 settings=self._build_settings({}, by_name=False),
                 servers=[name for item in self.resources for name in split_names(item.values.get(SERVERS_KEY, ""))],
             )
-        names, kept = [member.name for member in self.config.members], list[str]()
-        added, replaced = [], []
+        names = [member.name for member in self.config.members]
+        kept = list[str]()
+        added = []
+        replaced = []
         for resource in self.resources:
             if resource.original is None:
                 added.append(ResourceAddition(resource=resource.spec, after=kept[-1] if kept else ""))

@@ -24,9 +24,11 @@ def assign_findings(
         # The last match wins, because the first resource also names the group and may appear in any finding.
         resource = next((item for item in reversed(list(fields)) if _is_mentioned(item, finding.values)), None)
         if resource is None:
-            problems, key = draft.problems, _find_check_key(draft.options, finding.values)
+            problems = draft.problems
+            key = _find_check_key(draft.options, finding.values)
         else:
-            problems, key = found.setdefault(resource, Problems()), _find_key(resource, fields[resource], finding)
+            problems = found.setdefault(resource, Problems())
+            key = _find_key(resource, fields[resource], finding)
         texts = problems.errors if finding.severity == "error" else problems.warnings
         texts[key] = f"{texts[key]}\n{text}" if key in texts else text
     is_complete = result.refusal is None and not result.has_errors

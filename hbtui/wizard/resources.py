@@ -64,7 +64,8 @@ class WizardResource:
 
     @property
     def spec(self) -> str:
-        arguments, original = self.arguments, self.original
+        arguments = self.arguments
+        original = self.original
         if original is not None and (self.agent, arguments) == (original.agent, original.arguments):
             return original.verbatim_spec
         if self.kind == "agent":
@@ -121,7 +122,8 @@ def parse_spec(spec: str) -> WizardResource:
 def load_resource(spec: str, config: ResourceConfigInfo) -> WizardResource:
     """Return a configured resource, ready for editing."""
     original = parse_spec(spec)
-    original.name, original.verbatim_spec = config.name, spec
+    original.name = config.name
+    original.verbatim_spec = spec
     original.values |= {POLICY + key: value for key, value in config.policy.items()}
     original.values |= build_check_values(config.check, CHECK)
     return WizardResource(original.kind, original.agent, dict(original.values), original)

@@ -32,7 +32,8 @@ def edit_group(app: BaseApp, *, at_check: bool = False) -> None:
 async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_check: bool) -> None:
     from screens.group_wizard import GroupWizard  # slow to load
 
-    screen, store = app.screen, app.model.store
+    screen = app.screen
+    store = app.model.store
     try:
         config = await app.model.get_client(app.model.source.target).query(DescribeGroup(group=group))
     except ControlError as error:
@@ -50,7 +51,8 @@ def delete_group(app: BaseApp) -> None:
 
 
 def remove_resource(app: BaseApp) -> None:
-    group, resource = app.model.selected_group(), app.model.selected_resource()
+    group = app.model.selected_group()
+    resource = app.model.selected_resource()
     if group is not None and resource is not None:
         title = format_message("tui-wizard-remove", resource=resource, group=group.display_name)
         app.confirm(RemoveResource(resource=resource, group=group.display_name), title)

@@ -36,7 +36,8 @@ def remove_node(app: BaseApp) -> None:
     from hbtui.widgets.form import FormField
     from screens.dialogs.form import FormDialog
 
-    node, status = app.model.selected_node(), app.model.status
+    node = app.model.selected_node()
+    status = app.model.status
     if node is None or status is None:
         return
     title = format_message("tui-node-remove-title", node=node.name)

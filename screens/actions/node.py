@@ -41,7 +41,8 @@ def find_takeover_blocker(app: BaseApp) -> str | None:
 
 
 def find_fence_blocker(app: BaseApp) -> str | None:
-    node, status = app.model.selected_node(), app.model.status
+    node = app.model.selected_node()
+    status = app.model.status
     if node is None or status is None or node.name != status.node:
         return None
     return format_message("tui-blocked-own-node", node=app.model.short_name(node.name))

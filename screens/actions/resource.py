@@ -8,12 +8,14 @@ from screens.base import BaseApp, UiAction
 
 
 def is_disabled(app: BaseApp) -> bool:
-    group, name = app.model.selected_group(), app.model.selected_resource()
+    group = app.model.selected_group()
+    name = app.model.selected_resource()
     return group is not None and any(item.disabled for item in group.resources if item.name == name)
 
 
 def find_disable_blocker(app: BaseApp) -> str | None:
-    group, name = app.model.selected_group(), app.model.selected_resource()
+    group = app.model.selected_group()
+    name = app.model.selected_resource()
     for index, resource in enumerate(group.resources if group is not None else ()):
         if resource.name == name and resource.agent == "address":
             return format_message("disable-address", resource=name)
@@ -23,7 +25,8 @@ def find_disable_blocker(app: BaseApp) -> str | None:
 
 
 def confirm_toggle(app: BaseApp) -> None:
-    group, name = app.model.selected_group(), app.model.selected_resource()
+    group = app.model.selected_group()
+    name = app.model.selected_resource()
     if group is not None and name is not None:
         request, code = (EnableResource, "enable") if is_disabled(app) else (DisableResource, "disable")
         title = format_message(f"tui-resource-{code}", resource=name)

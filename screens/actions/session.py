@@ -50,7 +50,9 @@ def open_help(app: BaseApp) -> None:
 def copy_selection(app: BaseApp) -> None:
     """Copy the hbctl command of a node's or group's primary action, with --dry-run, or else the view's own text."""
     model = app.model
-    kind, node, group = model.selection.partition(":")[0], model.selected_node(), model.selected_group()
+    kind = model.selection.partition(":")[0]
+    node = model.selected_node()
+    group = model.selected_group()
     if kind == "node" and node is not None:
         action = Action(verb="online" if node.state == "standby" else "standby", node=node.name)
     elif kind in ("group", "resource") and group is not None:

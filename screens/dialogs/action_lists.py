@@ -109,7 +109,8 @@ class ActionMenu(ActionList):
 
     @staticmethod
     def build_row(app: BaseApp, action: UiAction) -> Row:
-        key, label = action.format_key(app), action.format_label(app)
+        key = action.format_key(app)
+        label = action.format_label(app)
         if (blocker := action.find_blocker(app)) is not None:
             reason = f"{app.model.glyphs.bad} {blocker}"
             return Row(action.id, (cell(key, "muted"), cell(label, "muted"), cell(reason, "muted")))
@@ -164,7 +165,8 @@ class HelpDialog(ActionList):
         self.table.empty_text = format_message("tui-help-no-match")
 
     def build_rows(self, app: BaseApp, query: str) -> list[Row]:
-        words, rows = query.lower().removeprefix("/").split(), list[Row]()
+        words = query.lower().removeprefix("/").split()
+        rows = list[Row]()
         for section in get_args(HelpSection):
             heading = format_message(f"tui-section-{section}")
             entries = [
@@ -181,7 +183,8 @@ class HelpDialog(ActionList):
         return rows
 
     def build_row(self, app: BaseApp, action: UiAction) -> Row:
-        is_offered, view = action.id in self.offered_ids, app.find_view(action)
+        is_offered = action.id in self.offered_ids
+        view = app.find_view(action)
         tab = self.actions.get(f"tab.{view.ID}") if view is not None else None
         text = _(action.help) if tab is None else f"{tab.format_label(app)}: {_(action.help)}"
         keys = " ".join(format_keys(action.id, action.keys, app.model.keymap))

@@ -47,7 +47,9 @@ class CommandOptions(Vertical):
         capabilities = model.source.capabilities
         scopes = [scope for scope in get_args(Scope) if capabilities is None or scope in capabilities.scopes]
         self.scopes = scopes if action.verb in ("standby", "takeover") and len(scopes) > 1 else []
-        self.node_line, self.scope_line, self.stay_line = KeyLine(), KeyLine(), KeyLine()
+        self.node_line = KeyLine()
+        self.scope_line = KeyLine()
+        self.stay_line = KeyLine()
         self.can_ignore_arp = action.confirm_off and not model.is_pacemaker
         self.arp_line = KeyLine()
         self.duration_input = Input(DEFAULT_DURATION, id="duration", max_length=8, compact=True)
@@ -105,7 +107,8 @@ class CommandOptions(Vertical):
     def _change(self, **fields: Any) -> None:
         self.action = replace(self.action, **fields)
         if not self.has_duration:
-            self.action, self.error = replace(self.action, duration_s=0), ""
+            self.action = replace(self.action, duration_s=0)
+            self.error = ""
         self.paint()
         self.post_message(self.Changed())
 

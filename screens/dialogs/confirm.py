@@ -198,7 +198,8 @@ class ConfirmDialog(ModalScreen[bool]):
 
         For the riskiest plans, this also starts the countdown once the name is typed, and resets it while it is wrong.
         """
-        preview, now = self.operation.preview, self.model.clock()
+        preview = self.operation.preview
+        now = self.model.clock()
         if self.options is not None and self.options.error:
             return self.options.error
         if self.is_loading or not self.is_confirmable:
@@ -260,7 +261,9 @@ class ConfirmDialog(ModalScreen[bool]):
 
     def refresh_preview(self, note: Cell = (), *, keep_name: bool = False) -> None:
         """Request a new preview, and show it with the message `note`. Nothing can be applied until it arrives."""
-        self.is_loading, self.note, self._armed_at = True, note, None
+        self.is_loading = True
+        self.note = note
+        self._armed_at = None
         self._key_hint = ""
         if self.focused is self.name_input:
             self.set_focus(None)
@@ -277,7 +280,8 @@ class ConfirmDialog(ModalScreen[bool]):
             self.note = self.note or ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
         self.is_loading = False
         self.paint()
-        preview, confirmed_early = self.operation.preview, self.confirmed_early
+        preview = self.operation.preview
+        confirmed_early = self.confirmed_early
         self.confirmed_early = False
         if isinstance(preview, DraftResult) and not (
             validation.needs_review(preview) or self.note or self._warning or self.name_missing or self.operation.undoes
@@ -323,7 +327,9 @@ class ConfirmDialog(ModalScreen[bool]):
         self.paint()
 
     def paint(self) -> None:
-        preview, is_sent, blocker = self.operation.preview, self.sent_at is not None, self.find_blocker()
+        preview = self.operation.preview
+        is_sent = self.sent_at is not None
+        blocker = self.find_blocker()
         frame_width = min(MAX_WIDTH, self.app.size.width - 2)
         width = frame_width - FRAME_WIDTH
         self.frame.styles.width = frame_width
@@ -331,7 +337,8 @@ class ConfirmDialog(ModalScreen[bool]):
         if title != self._shown_title:
             self._shown_title, self.frame.border_title = title, Content(title)
         self.set_class(self.level >= NAME_LEVEL or bool(self._confirm_name), "-grave")
-        impact, notes = self.render_impact(width), self.render_notes(blocker, width)
+        impact = self.render_impact(width)
+        notes = self.render_notes(blocker, width)
         if len(notes) > MAX_DOCKED_NOTE_LINES:
             impact = [*notes, (), *impact]
             notes = []
@@ -419,7 +426,8 @@ class ConfirmDialog(ModalScreen[bool]):
         return warnings + preview_view.list_warnings(preview, self.model)
 
     def get_progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
-        glyphs, status = self.model.glyphs, self.model.status
+        glyphs = self.model.glyphs
+        status = self.model.status
         if self.sent_at is None or effect.kind in ("keep", "override", "blocked"):
             return "  ", "text"
         done = is_effect_done(effect, status) if status is not None and not self.model.stale else None
@@ -515,7 +523,8 @@ class ConfirmDialog(ModalScreen[bool]):
         if self.is_loading:
             self.confirmed_early = self.operation.preview is None
         elif self.find_blocker() is None and not self.operation.is_target_replaced:
-            self.sent_at, self.note = self.model.clock(), ()
+            self.sent_at = self.model.clock()
+            self.note = ()
             self.set_focus(self.cancel_button)
             self.paint()
             self.app.discard_typeahead()

@@ -38,7 +38,8 @@ class FileEditor(ModalScreen[bool]):
         """Raises ValueError if the file is not plain UTF-8 text, which could not be shown or saved faithfully."""
         super().__init__()
         self.file_name: FileName = name
-        self.original, self.target = data, target
+        self.original = data
+        self.target = target
         text = data.decode("utf-8")
         if not all(char.isprintable() or char in "\t\r\n" for char in text):
             raise ValueError("control character")

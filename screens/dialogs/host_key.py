@@ -55,7 +55,8 @@ class HostKeyDialog(ModalScreen[str]):
                 yield SingleClickButton(f"Esc {_('Cancel')}", id="abort", compact=True)
 
     def on_mount(self) -> None:
-        key, model = self.host_key, self.app.model
+        key = self.host_key
+        model = self.app.model
         self.set_class(model.glyphs.ascii, "-ascii")
         purpose = "tui-host-outage" if model.stale else "tui-host-standby"
         lines: list[Cell] = (

@@ -97,7 +97,8 @@ class PaletteProvider(Provider):
     async def search(self, query: str) -> Hits:
         at = parse_timestamp(query, time.time())
         if at is not None and self._host.model.source.supports("history"):
-            name, text = format_message("tui-history-go-to", at=format_datetime(at)), format_message("tui-history-help")
+            name = format_message("tui-history-go-to", at=format_datetime(at))
+            text = format_message("tui-history-help")
             yield Hit(1.0, Content(name), partial(self._host.show_history, at), text=name, help=text)
         matcher = self.matcher(query)
         for name, text, run in iter_commands(self._host, query.strip()):

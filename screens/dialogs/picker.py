@@ -47,7 +47,8 @@ class PickerDialog(ModalScreen[str]):
         # Read by `TypeaheadApp.pop_screen`: keys typed after a choice are meant for the screen that it opens.
         self.keeps_typeahead = True
         self.columns = columns
-        self.rows, self.selected = rows, selected
+        self.rows = rows
+        self.selected = selected
         self.table = PickerTable("", glyphs, id="list")
         self.frame = Vertical(id="picker", classes="dialog")
         self.frame.border_title = Content(title)

@@ -61,7 +61,8 @@ class SplitBrainDialog(ModalScreen[None]):
                 yield SingleClickButton(f"Esc {_('Cancel')}", id="cancel", compact=True)
 
     def on_mount(self) -> None:
-        model, summary = self.app.model, self.comparison.summary
+        model = self.app.model
+        summary = self.comparison.summary
         self.set_class(model.glyphs.ascii, "-ascii")
         header, *rows = self.comparison.format_rows()
         header = list(map(model.short_name, header))
@@ -89,7 +90,8 @@ class SplitBrainDialog(ModalScreen[None]):
     def action_choose(self, index: int) -> None:
         if self.app.screen is not self or index >= len(self.choices):
             return
-        node, group = self.choices[index], self.comparison.group
+        node = self.choices[index]
+        group = self.comparison.group
         name = self.app.model.short_name(node)
         title = format_message("tui-recover-confirm", group=group, node=name)
         self.app.pop_screen()

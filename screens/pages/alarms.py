@@ -86,7 +86,8 @@ class AlarmsPage(InputView, TableDetailView):
         return alarm_list.build_rows(status, list(self._entries.values()), self._options, view)
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
-        model, status = self.model, self.model.status
+        model = self.model
+        status = self.model.status
         if status is None:
             return []
         selected = self.selected_option or self.selected_entry
@@ -125,14 +126,16 @@ class AlarmsPage(InputView, TableDetailView):
 
         It is that of the surviving node, because the other one would not fence itself.
         """
-        model, option = self.model, self.selected_option
+        model = self.model
+        option = self.selected_option
         if option is None or option.action is None or model.read_only_reason():
             return None
         sources = model.store.sources.values()
         return next((s.target for s in sources if s.node == option.via_node and model.find_client(s.target)), None)
 
     def choose_option(self) -> None:
-        option, target = self.selected_option, self.find_option_target()
+        option = self.selected_option
+        target = self.find_option_target()
         if option is not None and option.action is not None and target is not None:
             self.app.confirm(option.action, target=target)
         elif option is not None:

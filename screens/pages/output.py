@@ -23,7 +23,8 @@ class OutputPage(TextView):
     def __init__(self, model: AppModel, group: str, resources: Sequence[str], first_node: str = "") -> None:
         name = resources[0] if len(resources) == 1 else model.display_names.get(group, group)
         super().__init__(model, format_message("tui-output-title", name=name))
-        self.group, self.resources = group, resources
+        self.group = group
+        self.resources = resources
         self._first_node = first_node
         self.output_lines: detail.Lines = [((format_message("tui-output-loading"), "muted"),)]
         self._follower = JournalFollower(group, resources, self._ask_node)

@@ -94,7 +94,8 @@ class SettingsPage(TableView):
         self.user_settings = settings.load(self.path, [action.id for action in self.app.all_actions])
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        app, user_settings = self.app, self.user_settings
+        app = self.app
+        user_settings = self.user_settings
         glyph_modes = cell(", ".join(GLYPH_MODES), "muted")
         rows = [
             *paragraph_rows("file", format_message("tui-settings-file", path=self.path), view),

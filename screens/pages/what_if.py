@@ -88,7 +88,8 @@ class WhatIfPage(TableDetailView):
     def build_detail(self, view: ViewContext) -> list[Cell]:
         if self.error:
             return [((self.error, "warn"),)]
-        plan, width = self.plan, view.width
+        plan = self.plan
+        width = view.width
         if plan is None:
             return [((format_message("tui-whatif-loading"), "muted"),)]
         if plan.refusal is not None:

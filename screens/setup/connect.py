@@ -19,14 +19,16 @@ class ConnectFlow(Flow):
 
     def __init__(self, clusters: Mapping[str, Sequence[str]], saved: str = "") -> None:
         super().__init__(_("Connect to a cluster"))
-        self.clusters, self.submits_at_once = clusters, bool(saved)
+        self.clusters = clusters
+        self.submits_at_once = bool(saved)
         self.targets: Sequence[str] = ()
         hosts = FormField(
             "hosts", "Nodes", example="root@node1 root@node2", required=True,
             suggestions=[*clusters, *list_ssh_hosts()],
             help="One or more [USER@]HOST[:PORT], or the name of a saved cluster.",
         )  # fmt: skip
-        fields, intro = [hosts, SUDO_FIELD, REMEMBER_FIELD], format_message("tui-connect-intro")
+        fields = [hosts, SUDO_FIELD, REMEMBER_FIELD]
+        intro = format_message("tui-connect-intro")
         self.entry = FormStep("", intro, fields, {"hosts": saved}, next_label=_("Connect"), on_submit=self.try_targets)
         self.steps = [self.entry]
 

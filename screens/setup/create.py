@@ -121,7 +121,8 @@ def build_protection_fields(nodes: Sequence[str]) -> Iterator[FormField]:
         help="Powers off an unreachable node. Databases and shared disks need this.",
     )  # fmt: skip
     for node in nodes:
-        label, example = format_message("tui-create-device", node=node), "ip=192.0.2.11 username=admin"
+        label = format_message("tui-create-device", node=node)
+        example = "ip=192.0.2.11 username=admin"
         yield FormField(
             f"params:{node}", label, example=example, required=True, validate=validate_parameters, translate=False,
             visible_if=lambda values: bool(values["agent"]), help=format_message("tui-create-parameters"),

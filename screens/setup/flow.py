@@ -86,7 +86,8 @@ class Step(Vertical):
 
     def __init__(self, label: str, next_label: str = "") -> None:
         super().__init__()
-        self.label, self.next_label = label, next_label or _("Next")
+        self.label = label
+        self.next_label = next_label or _("Next")
         self.is_ready = True
         self.is_skipped: Callable[[], bool] = lambda: False
         self.display = False
@@ -221,7 +222,8 @@ class Flow(ModalScreen[None]):
     # -- Painting ------------------------------------------------------------------------------------------------------
 
     def paint(self) -> None:
-        step, buttons = self.step, self.buttons
+        step = self.step
+        buttons = self.buttons
         steps = [other for other in self.steps if not other.is_skipped()]
         runs: list[tuple[str, Tone]] = [(f" {self.title_text}  ", "title")]
         for number, other in enumerate(steps if len(steps) > 1 else (), 1):
@@ -239,7 +241,8 @@ class Flow(ModalScreen[None]):
         buttons["repeat"].label = f"r {_('Check again')}"
         buttons["repeat"].display, buttons["repeat"].disabled = step.CAN_REPEAT, self.is_busy
         can_go_back = self.index > 0 and not (step.IS_FINAL and (self.is_busy or step.is_ready))
-        buttons["back"].label, buttons["back"].display = f"Esc {_('Back')}", can_go_back
+        buttons["back"].label = f"Esc {_('Back')}"
+        buttons["back"].display = can_go_back
         set_label(buttons["leave"], _("Cancel") if can_go_back else f"Esc {_('Cancel')}")
         buttons["leave"].display = not (step.IS_FINAL and step.is_ready)
 
@@ -251,7 +254,8 @@ class Flow(ModalScreen[None]):
     # -- Moving between steps ------------------------------------------------------------------------------------------
 
     def show_step(self, index: int) -> None:
-        self.step.display, self.index = False, index
+        self.step.display = False
+        self.index = index
         self.step.display = True
         self.step.take_focus()
         self._start_task(self.step.load)

@@ -118,7 +118,8 @@ def render_migration(result: ImportResult, holders: Sequence[str] | None) -> Ite
         return
     holder = holders[0] if holders else result.plan.groups[0].prefer[0]
     others = ", ".join(node for node in result.plan.nodes if node != holder)
-    stop, start = "systemctl disable --now keepalived", "systemctl enable --now hbcored"
+    stop = "systemctl disable --now keepalived"
+    start = "systemctl enable --now hbcored"
     commands = ((others, stop), (others, start), (holder, start), (holder, stop))
     yield from (Line(format_message("tui-import-holder" if holders else "tui-import-assumed", node=holder)), Line())
     yield from build_table(
@@ -138,7 +139,8 @@ class TranslationStep(ReportStep):
         self.result: ImportResult | None = None
 
     async def load(self) -> None:
-        flow, values = self.flow, self.flow.source.form.values
+        flow = self.flow
+        values = self.flow.source.form.values
         self.result = None
         self.report.show(())
         if values["mode"] == "ssh":
@@ -191,7 +193,8 @@ class ImportFlow(ProvisionFlow):
         checked = self.review.result
         outcome = await self.progress.run_plan(checked)
         assert checked is not None, "the review has passed"
-        glyphs, failbacks = self.app.model.glyphs, []
+        glyphs = self.app.model.glyphs
+        failbacks = []
         for issue in (issue for issue in checked.checklist.issues if issue.code == "dr-keepalived-failback"):
             failbacks.append(mark(glyphs, "warning", f"{issue.text}: {issue.fix}"))
         return [*self.progress.render_outcome(outcome), *failbacks, *render_migration(self.result, checked.holders)]

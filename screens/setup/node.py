@@ -57,8 +57,10 @@ class NewNodeFlow(ProvisionFlow):
 
     def __init__(self, cluster: str, old: str = "") -> None:
         super().__init__(format_message("tui-node-replace-title", node=old) if old else _("Add node"))
-        self.cluster, self.old = cluster, old
-        fields, values = list(build_fields(is_replacement=bool(old))), {"sudo": str(parse_target(cluster).sudo)}
+        self.cluster = cluster
+        self.old = old
+        fields = list(build_fields(is_replacement=bool(old)))
+        values = {"sudo": str(parse_target(cluster).sudo)}
         self.entry = FormStep(_("Node"), format_message("tui-node-intro"), fields, values)
         self.review = ReviewStep(
             self,
@@ -77,12 +79,14 @@ class NewNodeFlow(ProvisionFlow):
 
     def build_target(self) -> str:
         """Return the new node's SSH target. As with hbctl, its user is by default that of the cluster's connection."""
-        values, user = self.entry.form.values, parse_target(self.cluster).user
+        values = self.entry.form.values
+        user = parse_target(self.cluster).user
         host = split_names(values["host"])[0]
         return list_targets(f"{user}@{host}" if user and "@" not in host else host, values["sudo"])[0]
 
     def build_request(self, name: str = "") -> AddNode | ReplaceNode:
-        values, name = self.entry.form.values, name or parse_host(self.build_target()).host
+        values = self.entry.form.values
+        name = name or parse_host(self.build_target()).host
         words = values["ucast"].split()
         ucast = list(zip(words[::2], words[1::2], strict=True))
         if self.old:
@@ -99,7 +103,8 @@ class NewNodeFlow(ProvisionFlow):
         return await self.session.check_new_node(self.cluster, self.build_target(), request, overwrite=overwrite)
 
     async def add(self) -> list[Line]:
-        log, refusal = self.app.model.log, format_message("tui-node-interrupted")
+        log = self.app.model.log
+        refusal = format_message("tui-node-interrupted")
         try:
             outcome = await self.progress.run_plan(self.review.result, [format_message("tui-node-verify")])
             refusal = ""

@@ -96,7 +96,8 @@ class CheckStep(ReportStep):
         self, flow: Flow, check: Callable[[], Awaitable[CheckedPlan]], label: str, next_label: str = ""
     ) -> None:
         super().__init__(label, next_label)
-        self.flow, self.check = flow, check
+        self.flow = flow
+        self.check = check
         self.result: CheckedPlan | None = None
 
     async def load(self) -> None:
@@ -133,7 +134,8 @@ class ReviewStep(CheckStep):
         command: Callable[[], str] = str,
     ) -> None:
         super().__init__(flow, check, _("Review"), next_label)
-        self.describe, self.command = describe, command
+        self.describe = describe
+        self.command = command
 
     def render_result(self, result: CheckedPlan) -> Iterator[Line]:
         if (plan := result.plan) is not None:
@@ -168,7 +170,8 @@ class RunStep(ReportStep):
         self, flow: ProvisionFlow, job: Callable[[], Awaitable[Iterable[Line]]], label: str, next_label: str
     ) -> None:
         super().__init__(label, next_label)
-        self.flow, self.job = flow, job
+        self.flow = flow
+        self.job = job
         self.tasks: list[tuple[str, str]] = []  # the node and the description
         self.position = 0
 

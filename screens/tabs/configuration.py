@@ -184,7 +184,8 @@ class ConfigurationTab(TableDetailView):
 
     def show_section(self, section: Section) -> None:
         if section != self.section:
-            self.section, self.error = section, ""
+            self.section = section
+            self.error = ""
             if section == "history":  # otherwise the cursor would stay on a version that is no longer the newest
                 self.data.history = None
                 self.data.loaded.pop(section, None)
@@ -204,7 +205,10 @@ class ConfigurationTab(TableDetailView):
     async def fetch(self, client: ApiClient) -> None:
         if self.data.target != self.model.source.target:
             self.data = LoadedConfig(self.model.source.target)
-        data, section, revision, now = self.data, self.section, self.revision, self.model.clock()
+        data = self.data
+        section = self.section
+        revision = self.revision
+        now = self.model.clock()
         loaded_revision, loaded_at = data.loaded.get(section, (None, 0.0))
         if loaded_revision == revision and now - loaded_at < RELOAD_INTERVAL_S:
             return
@@ -226,7 +230,8 @@ class ConfigurationTab(TableDetailView):
 
     @work(exclusive=True, group="diff", exit_on_error=False)
     async def load_diff(self, key: str) -> None:
-        data, number = self.data, key.partition(":")[2]
+        data = self.data
+        number = key.partition(":")[2]
         await asyncio.sleep(DIFF_DELAY_S)
         try:
             diff = await self.model.get_client(data.target).query(DiffConfig(version=int(number) if number else None))
@@ -276,7 +281,8 @@ class ConfigurationTab(TableDetailView):
                 return configuration.build_file_rows(data.files) if data.files else []
 
     def build_detail(self, view: ViewContext) -> list[Cell]:
-        data, name = self.data, self.selected_name
+        data = self.data
+        name = self.selected_name
         match self.selection.partition(":")[0]:
             case "version" | "edits":
                 return self._build_version_detail()
@@ -293,7 +299,8 @@ class ConfigurationTab(TableDetailView):
         return []
 
     def _build_version_detail(self) -> list[Cell]:
-        key, history = self.selection, self.data.history
+        key = self.selection
+        history = self.data.history
         is_due = key not in self.data.diffs or self.model.clock() >= self.data.diff_retries.get(key, math.inf)
         if is_due and not any(w.name == key and not w.is_finished for w in self.workers):
             self.load_diff(key).name = key

@@ -73,7 +73,8 @@ class EventsTab(TableDetailView):
 
     def go_back(self) -> bool:
         restricted = self.related_only or self.min_severity > 0
-        self.min_severity, self.related_only = 0, False
+        self.min_severity = 0
+        self.related_only = False
         self.paint()
         return restricted
 
@@ -83,7 +84,8 @@ class EventsTab(TableDetailView):
             self.app.perform(self.ACTIONS[0])
 
     def update_content(self) -> None:
-        model, status = self.model, self.model.status
+        model = self.model
+        status = self.model.status
         scope = [format_message(f"tui-events-{SEVERITIES[self.min_severity]}")]
         if self.related_only and status is not None:
             scope.append(format_message("tui-about", name=events.get_object_name(status, model.overview_selection)))
@@ -95,7 +97,8 @@ class EventsTab(TableDetailView):
         return events.build_columns(view.width, self.model.node_names)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        model, status = self.model, self.model.status
+        model = self.model
+        status = self.model.status
         subject = model.overview_selection if self.related_only else ""
         now = status.at if status is not None else 0.0
         key = (
@@ -124,7 +127,8 @@ class EventsTab(TableDetailView):
         return rows  # `build_rows` filters by the fields of each event
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
-        event, status = self.selected_event, self.model.status
+        event = self.selected_event
+        status = self.model.status
         if event is not None and status is not None and (item := failover.find_by_event(self.model.failovers, event)):
             return failover.render_steps(item, status, view)
         return detail.render_event(event, view) if event is not None else []

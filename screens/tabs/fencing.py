@@ -107,7 +107,10 @@ class FencingTab(TableDetailView):
 
         config = self._identify_config()
         if config != self._requested_for:
-            self.info, self.tests, self._requested_for, self._failure = None, {}, config, None
+            self.info = None
+            self.tests = {}
+            self._requested_for = config
+            self._failure = None
         if self.info is not None or config is None or find_add_blocker(self.app) is not None:
             return
         if self._failure is not None and self.model.clock() < self._retry_at:
@@ -131,7 +134,9 @@ class FencingTab(TableDetailView):
         return fencing.PACEMAKER_COLUMNS if self.model.is_pacemaker else fencing.build_columns(view.width)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        model, status, self.entries = self.model, self.model.status, []
+        model = self.model
+        status = self.model.status
+        self.entries = []
         if status is None:
             return []
         if model.is_pacemaker:
@@ -141,7 +146,8 @@ class FencingTab(TableDetailView):
         return fencing.build_rows(status, self.entries, self.tests if is_current else {}, view)
 
     def build_detail(self, view: ViewContext) -> Lines:
-        model, entry = self.model, self.selected_entry
+        model = self.model
+        entry = self.selected_entry
         self.detail_pane.set_title(format_message("tui-fencing-of", node=model.short_name(entry.node)) if entry else "")
         if entry is None:
             return fencing.render_pacemaker_detail(model.status) if model.is_pacemaker and model.status else []

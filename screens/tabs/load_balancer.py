@@ -118,7 +118,8 @@ class LoadBalancerTab(TableView):
     def confirm_on_server(self, request_type: type[DrainServer | RestoreServer | RemoveServer]) -> None:
         if self.selected_server is not None:
             service, server = self.selected_server
-            name, verb = server.name or server.endpoint, request_type.COMMAND.removeprefix("lb ")
+            name = server.name or server.endpoint
+            verb = request_type.COMMAND.removeprefix("lb ")
             self.app.confirm(
                 request_type(server=name, service=service.name or service.endpoint),
                 format_message(f"tui-lvs-{verb}", server=name, service=service.endpoint),

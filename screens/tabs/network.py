@@ -33,7 +33,8 @@ def open_add_form(app: BaseApp) -> None:
 def remove_link(app: BaseApp) -> None:
     from screens.dialogs.link import build_remove_request
 
-    status, link = app.model.status, app.get_view(NetworkTab).selected_link
+    status = app.model.status
+    link = app.get_view(NetworkTab).selected_link
     if status is not None and link is not None:
         request = build_remove_request(link, links.match_links(link, status, app.model.statuses_by_node()))
         app.confirm(request, format_message("tui-link-remove", link=link.title))
@@ -106,7 +107,9 @@ class NetworkTab(View):
     # -- Painting ------------------------------------------------------------------------------------------------------
 
     def update_content(self) -> None:
-        model, status, statuses = self.model, self.model.status, self.model.statuses_by_node()
+        model = self.model
+        status = self.model.status
+        statuses = self.model.statuses_by_node()
         latencies = model.store.latencies if model.history_point is None else LatencyHistory()
         view = model.build_view(self.link_table.text_width)
         self.link_table.show(
@@ -129,14 +132,13 @@ class NetworkTab(View):
         kind, __, name = self.selection.partition(":")
         note = ""
         if (link := self.selected_link) is not None:
-            title, paths = (
-                format_message("tui-link-title", link=link.title),
-                links.list_link_paths(link, status, statuses),
-            )
+            title = format_message("tui-link-title", link=link.title)
+            paths = links.list_link_paths(link, status, statuses)
             if len(links.list_links(status)) == 1 and is_editable(self.app):
                 note = format_message("tui-link-single")
         elif kind == "ping":
-            title, paths = format_message("tui-link-ping-title", name=name), links.list_ping_paths(name, statuses)
+            title = format_message("tui-link-ping-title", name=name)
+            paths = links.list_ping_paths(name, statuses)
         elif kind == "node":
             title = format_message("tui-links-of", node=self.model.short_name(name))
             paths = links.list_node_paths(statuses[name]) if name in statuses else []

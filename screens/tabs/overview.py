@@ -168,7 +168,8 @@ class OverviewTab(View):
     # -- Painting ------------------------------------------------------------------------------------------------------
 
     def update_content(self) -> None:
-        status, width = self.model.status, self.app.size.width
+        status = self.model.status
+        width = self.app.size.width
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.detail.display = width >= DETAIL_MIN_WIDTH and status is not None
         detail_width = DETAIL_MIN_WIDTH - TABLES_MIN_WIDTH + (width - DETAIL_MIN_WIDTH) // 2
@@ -188,7 +189,8 @@ class OverviewTab(View):
         self._show_selection()
 
     def _update_tables(self, status: ClusterStatus, width: int) -> None:
-        model, height = self.model, self.size.height or self.app.size.height - 4
+        model = self.model
+        height = self.size.height or self.app.size.height - 4
         view = model.build_view(width - 2)  # without the marker and the scrollbar
         node_columns, node_rows = overview.build_node_table(status, view)
         matches = overview.filter_groups(status.groups, view.row_filter)
@@ -209,7 +211,8 @@ class OverviewTab(View):
         if 1 + len(node_rows) > nodes_height:
             node_rows = overview.list_problems_first(node_rows, status)
         groups_height = min(max_groups_height, 2 + max(1, len(group_rows)))
-        self.nodes.styles.height, self.groups.styles.height = nodes_height, groups_height
+        self.nodes.styles.height = nodes_height
+        self.groups.styles.height = groups_height
         self.groups.display = True
         self.events.display = height - nodes_height - groups_height >= overview.MIN_EVENTS_HEIGHT
         self.nodes.show(node_columns, node_rows)

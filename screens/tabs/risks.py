@@ -144,7 +144,8 @@ class RisksTab(TableDetailView):
         return risks.build_rows(status, self.risks, view.glyphs) if (status := self.model.status) else []
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
-        risk, status = self.selected_risk, self.model.status
+        risk = self.selected_risk
+        status = self.model.status
         return [*([*risks.render_risk(risk), ()] if risk else []), *(risks.render_defaults(status) if status else [])]
 
     def on_live_table_opened(self) -> None:

@@ -584,7 +584,8 @@ def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config:
 
 def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:
     """Return the value for `Changeset.transition`. Raise ControlError if a reload cannot make the change safely."""
-    status, config = rollout.status, parse_draft(draft.after)
+    status = rollout.status
+    config = parse_draft(draft.after)
     if config.cluster != status.cluster:
         raise ControlError("change-cluster-name", name=status.cluster)
     running_voters = Voters(tuple(sorted(rollout.nodes)), status.quorum.mode == "majority")

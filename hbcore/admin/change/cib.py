@@ -380,7 +380,8 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
     group_by_resource = groups.map_resources_to_groups(after)
     old_modes, new_modes = _map_clone_modes(before), _map_clone_modes(after)
     for member, spec in (groups.get_members(after, group) if group else {}).items():
-        is_changed, mode = old_members.get(member) != spec, new_modes.get(member, "no")
+        is_changed = old_members.get(member) != spec
+        mode = new_modes.get(member, "no")
         if not is_changed and old_modes.get(member, "no") == mode:
             continue
         subjects = [value for name, value in spec.parameters.items() if not is_secret_name(name)]
@@ -406,7 +407,9 @@ def _map_clone_modes(cib: Element) -> dict[str, roles.CloneMode]:
 
 
 def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
-    findings, resource, agent = ProblemReport(""), _spec_to_resource(spec), _find_agent(spec)
+    findings = ProblemReport("")
+    resource = _spec_to_resource(spec)
+    agent = _find_agent(spec)
     if isinstance(agent, ResolvedAgent) and resource is not None:
         preflight.check_agent(agent, resource, 0, findings)
         units.check_units([units.ConfiguredAgent(agent, resource, 0)], findings)
@@ -447,7 +450,8 @@ def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) 
     from a group that remains is not included: it depends on nothing, and stopping it first would interrupt every
     resource that starts after it.
     """
-    remaining, to_stop = groups.map_resources_to_groups(after), dict[str, list[str]]()
+    remaining = groups.map_resources_to_groups(after)
+    to_stop = dict[str, list[str]]()
     downgraded = _list_downgraded_clones(before, after)
     for name in groups.list_names(before):
         members = groups.get_members(before, name)
@@ -463,7 +467,8 @@ def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) 
 
 def _list_downgraded_clones(before: Element, after: Element) -> set[str]:
     """Return the clones of `before` whose resources remain, but are no longer cloned or no longer promotable."""
-    remaining, new_modes = groups.map_resources_to_groups(after), _map_clone_modes(after)
+    remaining = groups.map_resources_to_groups(after)
+    new_modes = _map_clone_modes(after)
     return {
         clone.get("id", "")
         for name, clone in roles.map_clones(before).items()
@@ -486,7 +491,8 @@ async def _simulate_restart(
     Raises:
         ControlError: The simulation failed.
     """
-    held_path, path = temp_dir / "held.xml", temp_dir / "stopped.xml"
+    held_path = temp_dir / "held.xml"
+    path = temp_dir / "stopped.xml"
     _write_held_cib(before, to_stop, held_path)
     _, stops = await planner.run_scheduler("--xml-file", str(held_path))
     result = await tools.run("crm_simulate", "--xml-file", str(held_path), "--simulate", "--save-output", str(path))
@@ -546,10 +552,8 @@ async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
             groups.hold_stopped(cib, name, _compute_hold_expiry())
 
     await planner.patch_cib(hold_all)
-    deadline, removed = (
-        time.monotonic() + STOP_TIMEOUT_S,
-        [member for members in to_stop.values() for member in members],
-    )
+    deadline = time.monotonic() + STOP_TIMEOUT_S
+    removed = [member for members in to_stop.values() for member in members]
     while still_running := await _filter_running(removed):
         _, actions = await planner.run_scheduler("--live-check")
         stuck = all(action.get("blocked") == "true" for action in actions or ()) and bool(

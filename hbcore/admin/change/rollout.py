@@ -138,7 +138,8 @@ class Rollout:
         with contextlib.suppress(ControlError):  # the daemon is reloading
             status = local_daemon.get_status()
             present -= {node.name for node in status.nodes if node.state == "offline"}
-            confirmed_down, forced = _list_confirmed_down(status), status.quorum.forced
+            confirmed_down = _list_confirmed_down(status)
+            forced = status.quorum.forced
         if forced or 2 * len(present) > len(self.nodes):
             return
         absent = [node for node in self.nodes if node not in present]

@@ -95,7 +95,8 @@ def _check_resource(group: GroupDef, name: str, report: ConfigReport) -> Iterato
         lines = " ".join(format_settings(report.missing, str(find_hbctl())))
         yield _make_problem(group, severity, "add-settings", name=name, file=report.location, lines=lines)
     if report.hosts and {host.lower() for host in report.hosts} != set(group.prefer):
-        hosts, nodes = ", ".join(report.hosts), ", ".join(group.prefer)
+        hosts = ", ".join(report.hosts)
+        nodes = ", ".join(group.prefer)
         yield _make_problem(group, Severity.WARNING, "other-hosts", name=name, hosts=hosts, nodes=nodes)
     if report.readable and report.ping_interval_s > MAX_PING_INTERVAL_S:
         times = {"seconds": report.ping_interval_s, "suggested": SUGGESTED_PING_INTERVAL_S}

@@ -68,7 +68,8 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
     name = str(file.relative_to(config_dir)) if file.is_relative_to(config_dir) else str(file)
     director, problems = load.load(config_dir, name)
     yield from problems
-    findings, group_ips = ProblemReport(name), {address.ip for address in group.addresses}
+    findings = ProblemReport(name)
+    group_ips = {address.ip for address in group.addresses}
     for virtual in director.services:
         if (
             group_ips

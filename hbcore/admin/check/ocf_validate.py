@@ -50,7 +50,8 @@ def validate_ocf_resources(
 
 
 async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collection[Resource]) -> tuple[Problem, ...]:
-    search_paths, semaphore = AgentPaths(config_dir), asyncio.Semaphore(MAX_CONCURRENCY)
+    search_paths = AgentPaths(config_dir)
+    semaphore = asyncio.Semaphore(MAX_CONCURRENCY)
     unmounted = {mount.directory for mount in iter_mounts(config.groups) if mount.directory} - list_mount_points()
     findings = ProblemReport("haresources")
     with tempfile.TemporaryDirectory() as temp_dir:

@@ -21,7 +21,8 @@ def find_silent_targets(config: ClusterConfig, names: Collection[str]) -> tuple[
 
     The first node to load such a target would consider itself disconnected, and give up its groups.
     """
-    silent, report = set(names), ProblemReport("ha.cf")
+    silent = set(names)
+    report = ProblemReport("ha.cf")
     ipv6 = any(":" in ip for name in names for ip in config.ping_addresses(name))
     pinger = PingerSet({group.name: group.members for group in config.ping_groups}, clock, ipv6=ipv6)
     try:

@@ -164,7 +164,8 @@ def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[Conf
             f":{problem.location.line}" if problem.location.line else ""
         )
         args = dict(problem.args)
-        text, kind = format_message(problem.code, **args), args.get("kind", "")
+        text = format_message(problem.code, **args)
+        kind = args.get("kind", "")
         converted.append(
             ConfigProblemFact(
                 location[:MAX_TEXT_CHARS],

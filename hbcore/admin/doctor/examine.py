@@ -28,7 +28,8 @@ class ExaminedNode(Struct, frozen=True):
 def examine_node(channel: AdminChannel, request: QueryRequest[NodeFacts] | None = None) -> ExaminedNode:
     """Collect a node's facts, by default with `CollectFacts`, and measure its clock. Raises ControlError."""
     facts = channel.query(request or CollectFacts())
-    sent_unix_ns, started_ns = time.time_ns(), time.monotonic_ns()
+    sent_unix_ns = time.time_ns()
+    started_ns = time.monotonic_ns()
     clock = channel.query(ReadClock())
     half_rtt_ns = (time.monotonic_ns() - started_ns) // 2
     return ExaminedNode(facts, clock.unix_ns - sent_unix_ns - half_rtt_ns, half_rtt_ns)

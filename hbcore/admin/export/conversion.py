@@ -52,7 +52,9 @@ class Conversion:
     """
 
     def __init__(self, source: ExportSource, handover: Handover | None) -> None:
-        self.source, self.config, self.handover = source, source.config, handover
+        self.source = source
+        self.config = source.config
+        self.handover = handover
         versions = {"crm_feature_set": FEATURE_SET, "validate-with": SCHEMA}
         self.cib = Element("cib", versions, admin_epoch="0", epoch="1", num_updates="0")
         self.configuration = SubElement(self.cib, "configuration")
@@ -117,7 +119,8 @@ class Conversion:
             if name in secret_names or find_secrets([f"{name}={value}"]):
                 if len(value.encode()) > MAX_SECRET_BYTES or value != value.rstrip() or "\n" in value:
                     self.error(location, "export-secret-value", name=name, limit=MAX_SECRET_BYTES)
-                self.secrets[resource_id, name], parameters[name] = value, SECRET_PLACEHOLDER
+                self.secrets[resource_id, name] = value
+                parameters[name] = SECRET_PLACEHOLDER
             elif _NOT_XML.search(value) or value in _RESERVED_VALUES:
                 self.error(location, "export-value", name=name)
         return primitives.build_element(resource_id, PrimitiveSpec(spec.agent, parameters), {})

@@ -75,7 +75,8 @@ def export_pacemaker(
     Raises:
         ControlError: The addresses do not match the nodes.
     """
-    conversion, config = Conversion(source, handover), source.config
+    conversion = Conversion(source, handover)
+    config = source.config
     arbiter = fencing.find_arbiter(config)
     nodes = [node for node in config.nodes if node != arbiter]
     corosync_conf = corosync.render_conf(conversion, nodes, arbiter, addresses)
@@ -103,7 +104,8 @@ def export_pacemaker(
 
 
 def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str]) -> None:
-    config, is_handover = conversion.config, conversion.handover is not None
+    config = conversion.config
+    is_handover = conversion.handover is not None
     SubElement(conversion.crm_config, "cluster_property_set", id="cib-bootstrap-options")
     properties = {
         "stonith-enabled": "true" if config.fencing and not is_handover else "false",
@@ -118,7 +120,8 @@ def _add_properties(conversion: Conversion, fencing_properties: Mapping[str, str
 
 def _report_node_settings(conversion: Conversion) -> None:
     """Report the settings that concern hbcored as a process."""
-    config, source = conversion.config, conversion.source
+    config = conversion.config
+    source = conversion.source
     for program in config.respawn:
         conversion.warning(program.location, "export-respawn", program=program.argv[0])
     if config.alerts:

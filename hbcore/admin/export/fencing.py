@@ -26,7 +26,8 @@ def find_arbiter(config: ClusterConfig) -> str:
 
 def check_protection(conversion: Conversion, nodes: Sequence[str]) -> None:
     """Report the protection that a Pacemaker cluster of these nodes would lack."""
-    config, source = conversion.config, conversion.source
+    config = conversion.config
+    source = conversion.source
     if config.watchdog:
         conversion.warning(source.locate_directive("watchdog"), "export-watchdog")
     if config.fencing:

@@ -42,14 +42,17 @@ class _PlacementTranslator:
     """Adds the constraints of one group at a time, and the clones whose node attributes they test."""
 
     def __init__(self, conversion: Conversion, witnesses: Sequence[str]) -> None:
-        self._conversion, self._config, self._witnesses = conversion, conversion.config, witnesses
+        self._conversion = conversion
+        self._config = conversion.config
+        self._witnesses = witnesses
         self._unit = PREFERENCE_STEP * len(self._config.resource_nodes)
         self._groups = {group.name: group for group in self._config.groups}
         self._rankings = _rank_nodes(self._config.groups)
         self._clones: dict[object, tuple[str, str]] = {}  # the clone's ID and node attribute, by what it tests
 
     def add_group(self, group: GroupDef) -> None:
-        conversion, group_id = self._conversion, self._conversion.group_ids[group.name]
+        conversion = self._conversion
+        group_id = self._conversion.group_ids[group.name]
         self._ban_from_witnesses(group_id)
         for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
             self._add_order(group_id, self._get_anchor(other))
@@ -89,7 +92,8 @@ class _PlacementTranslator:
             conversion.warning(location, "export-failback-delay", group=group.display_name)
 
     def _add_checks(self, group: GroupDef, group_id: str) -> None:
-        conversion, must_stop = self._conversion, group.all_fail is AllFail.STOP
+        conversion = self._conversion
+        must_stop = group.all_fail is AllFail.STOP
         attributes = []
         for check in group.checks:
             if check.kind is CheckKind.LINK:
@@ -166,7 +170,8 @@ class _PlacementTranslator:
         }
         if check not in self._clones:
             self._conversion.note(check.location, "export-link-check", name=check.name)
-        spec, interval = PrimitiveSpec(LINK_AGENT, parameters), format_duration(interval_s * SECOND)
+        spec = PrimitiveSpec(LINK_AGENT, parameters)
+        interval = format_duration(interval_s * SECOND)
         return self._add_clone(check, f"check-{check.name}", spec, interval, check.location)
 
     def _add_clone(
@@ -174,7 +179,8 @@ class _PlacementTranslator:
     ) -> tuple[str, str]:
         """Return the ID and the node attribute of the clone for `key`, which is added at its first use."""
         if key not in self._clones:
-            conversion, timeout = self._conversion, f"{MONITOR_TIMEOUT_S}s"
+            conversion = self._conversion
+            timeout = f"{MONITOR_TIMEOUT_S}s"
             attribute = conversion.claim_id(name)
             clone_id = conversion.claim_id(f"{attribute}-clone")
             primitive = conversion.build_primitive(attribute, spec.with_parameters({"name": attribute}), location)
@@ -197,7 +203,8 @@ def _rank_nodes(groups: Sequence[GroupDef]) -> Mapping[str, list[str]]:
     colocation works in one direction only, so the nodes on which such groups normally run are ranked last.
     """
     usual = assign_nodes(groups, {group.name: NodeOptions("", group.prefer, group.prefer[:1]) for group in groups})
-    apart, rankings = symmetric_apart(groups), {}
+    apart = symmetric_apart(groups)
+    rankings = {}
     for group in groups:
         occupied = {usual[other] for other in apart[group.name]}
         rankings[group.name] = [group.prefer[0], *sorted(group.prefer[1:], key=occupied.__contains__)]

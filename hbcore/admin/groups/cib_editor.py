@@ -33,7 +33,8 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
     """
     cib = (await snapshot.capture()).cib
     group = name_matching.resolve_name("group", name, groups.list_names(cib))
-    relations, item = constraint_edit.read_relations(cib, group), groups.find_element(cib, group)
+    relations = constraint_edit.read_relations(cib, group)
+    item = groups.find_element(cib, group)
     specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
     return GroupConfigInfo(
         preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
@@ -89,7 +90,8 @@ def add_group(draft: CibDraft, request: AddGroup) -> str:
     if request.servers:
         raise ControlError("pcmk-option", option="--servers")
     refuse_masked(request.resources)
-    specs, given = [primitives.parse(text) for text in request.resources], request.settings
+    specs = [primitives.parse(text) for text in request.resources]
+    given = request.settings
     for name in groups.list_names(draft.cib):
         has_resources = list(groups.get_members(draft.cib, name).values()) == specs
         if name == given.name or (has_resources and not given.name):
@@ -106,7 +108,8 @@ def add_group(draft: CibDraft, request: AddGroup) -> str:
 
 def edit_named_group(draft: CibDraft, request: EditGroup) -> str:
     """Like `edit_group`, for the group that the request names. A rename that has already been made changes nothing."""
-    names, content = groups.list_names(draft.cib), request.group.removesuffix(clones.ID_SUFFIX)
+    names = groups.list_names(draft.cib)
+    content = request.group.removesuffix(clones.ID_SUFFIX)
     if request.settings.clone == "no" and request.group not in names and content in names:  # already taken out
         return edit_group(draft, content, request)
     try:
@@ -125,8 +128,10 @@ def edit_named_group(draft: CibDraft, request: EditGroup) -> str:
 
 def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
     """Edit a group and return its name after the change."""
-    specs, promotable = groups.get_members(draft.cib, name), groups.list_promotable_members(draft.cib)
-    ids, changes = list(specs), settings.resolve_changes(request, list_members(draft, name), draft.notes)
+    specs = groups.get_members(draft.cib, name)
+    promotable = groups.list_promotable_members(draft.cib)
+    ids = list(specs)
+    changes = settings.resolve_changes(request, list_members(draft, name), draft.notes)
     if changes.moved:
         moves = CibMemberEdits(
             dropped=[ids[n] for _, n in changes.moved],
@@ -152,13 +157,13 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
 
 def add_resource(draft: CibDraft, request: AddResource) -> str:
     """Add a resource, unless it exists exactly as requested. Return the name that its group then has."""
-    params, policy = settings.decode_params(request.params), settings.parse_policy(request.policy, is_pacemaker=True)
+    params = settings.decode_params(request.params)
+    policy = settings.parse_policy(request.policy, is_pacemaker=True)
     refuse_masked([request.resource])
-    wanted, group = (
-        primitives.parse(request.resource).with_parameters(params),
-        find_extended_group(draft, request.group),
-    )
-    specs, before = groups.get_members(draft.cib, group), ElementTree.tostring(draft.cib)
+    wanted = primitives.parse(request.resource).with_parameters(params)
+    group = find_extended_group(draft, request.group)
+    specs = groups.get_members(draft.cib, group)
+    before = ElementTree.tostring(draft.cib)
     ids = list(specs)
     after = None if request.after is None else settings.find_member(request.after, list_members(draft, group))
     for index, existing in enumerate(ids):

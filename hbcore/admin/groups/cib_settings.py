@@ -34,7 +34,8 @@ def list_settings(cib: Element, properties: Mapping[str, OptionInfo]) -> list[Se
 
 
 def _list_in_scope(cib: Element, scope: SettingScope, properties: Mapping[str, OptionInfo]) -> Iterator[SettingInfo]:
-    values, known = scope.read(cib), _get_known_options(scope, properties)
+    values = scope.read(cib)
+    known = _get_known_options(scope, properties)
     unset = [name for name in known if name not in values and (not scope.defaults or name in COMMON_DEFAULTS)]
     for name in (*values, *sorted(unset)):
         option = known.get(name, OptionInfo())
@@ -57,7 +58,9 @@ def set_setting(draft: CibDraft, request: SetSetting, properties: Mapping[str, O
     if request.unset is bool(request.values):
         raise ControlError("setting-value-count", key=request.key)
     node = request.node and name_matching.resolve_name("node", request.node, draft.nodes, allow_prefix=False)
-    scope, name, value = SettingScope(request.defaults or "", node), request.key, " ".join(request.values)
+    scope = SettingScope(request.defaults or "", node)
+    name = request.key
+    value = " ".join(request.values)
     known = _get_known_options(scope, properties)
     if scope == SettingScope():
         _check_property(draft, name, value, known)
@@ -76,7 +79,8 @@ def set_setting(draft: CibDraft, request: SetSetting, properties: Mapping[str, O
 
 def check_meta(draft: CibDraft, item: Element, meta: Mapping[str, str]) -> None:
     """Validate the meta attributes that an edit sets on a resource, group or clone. "" removes one."""
-    location, inapplicable = item.get("id", ""), clones.list_inapplicable_attributes(roles.get_clone_mode(item))
+    location = item.get("id", "")
+    inapplicable = clones.list_inapplicable_attributes(roles.get_clone_mode(item))
     for name, value in meta.items():
         if name == "promotable" or (value and name in inapplicable and item.tag != "bundle"):
             raise ControlError("pcmk-meta-clone", name=name, resource=location)

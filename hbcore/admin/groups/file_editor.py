@@ -184,7 +184,8 @@ class GroupFileEditor:
         options = self._map_options().get(lines[group].name) or GroupOptions(lines[group].name)
         note = haresources_edit.get_comment(self.files.haresources, group, {line.node for line in lines})
         data = yaml_edit.get_data(self.yaml, ("groups", lines[group].name)) or {}
-        name, definitions = self.list_display_names()[group], self.list_group_checks(group)
+        name = self.list_display_names()[group]
+        definitions = self.list_group_checks(group)
         constraints = [item for item in self.list_constraints() if item.group == name]
         return GroupConfigInfo(
             preferred_node=lines[group].node,
@@ -240,7 +241,9 @@ class GroupFileEditor:
         if (existing := self._find_equivalent_group(request)) is not None:
             self._require_unchanged(existing, request)
             return
-        groups, nodes, given = self.list_groups(), self._list_nodes(), request.settings
+        groups = self.list_groups()
+        nodes = self._list_nodes()
+        given = request.settings
         if given.prefer:
             node = self._resolve_node(given.prefer)
         elif nodes:
@@ -270,7 +273,8 @@ class GroupFileEditor:
         return all(self.is_equivalent(item, spec) for item, spec in zip(current, request.resources, strict=True))
 
     def _require_unchanged(self, group: int, request: AddGroup) -> None:
-        before, name = self.files, self.list_display_names()[group]
+        before = self.files
+        name = self.list_display_names()[group]
         if self._has_resources(group, request):
             self.edit_group(group, EditGroup(group=name, settings=request.settings))
             if self.files == before:
@@ -503,7 +507,8 @@ class GroupFileEditor:
 
     def set_group_check(self, group: int, name: str, changes: CheckChanges | None) -> None:
         """Create or change a named check and add it to a group, or remove it from the group if `changes` is None."""
-        path, used = self._get_group_path(group, "checks"), list(self.list_group_checks(group))
+        path = self._get_group_path(group, "checks")
+        used = list(self.list_group_checks(group))
         if changes is None:
             self.yaml = yaml_edit.remove_item(self.yaml, path, used.index(name)) if name in used else self.yaml
             return
@@ -511,7 +516,8 @@ class GroupFileEditor:
         new = checks.update_definition(old, changes)
         if old and new != old and name not in used:
             raise ControlError("check-name-used", name=name)
-        users, names = group_edit.map_check_users(self.yaml).get(name, ()), self.list_display_names()
+        users = group_edit.map_check_users(self.yaml).get(name, ())
+        names = self.list_display_names()
         others = [names[n] for n, line in enumerate(self.list_groups()) if n != group and line.name in users]
         if new != old and others:
             self.notes.append(settings.make_finding("warning", "check-shared", name=name, groups=", ".join(others)))

@@ -62,7 +62,8 @@ class MemberChanges(Struct, frozen=True):
 
 def find_member(query: str, members: Sequence[Member], *, allow_prefix: bool = True) -> int:
     """Return the index of a resource in its group. Raises ControlError if it is unknown or ambiguous."""
-    names, given = [member.name for member in members], mask_secrets(query)
+    names = [member.name for member in members]
+    given = mask_secrets(query)
     if len(matches := _list_matches(query, members)) > 1:
         raise ControlError("ambiguous-resource", value=given, matches=", ".join(names[n] for n in matches))
     resolve = name_matching.resolve_name if allow_prefix else name_matching.resolve_full_name
@@ -164,7 +165,8 @@ def _resolve_start_order(request: EditGroup, members: Sequence[Member]) -> list[
 
 def _list_moves(sequence: Sequence[int]) -> list[tuple[int, int]]:
     """Return the (predecessor, index) pairs that turn ascending indexes into `sequence`."""
-    moves, last_kept = [], -1
+    moves = []
+    last_kept = -1
     for index in sequence:
         if index < last_kept:
             moves.append((last_kept, index))

@@ -54,7 +54,9 @@ class _LocalYamlEditor(GroupFileEditor):
     """An editor for hbcore.yaml on a Pacemaker node, which has no other configuration file and no way to its peers."""
 
     def plan(self) -> ChangePlan:
-        context, old, new = self._context, encode_text(self._original.yaml), encode_text(self.yaml)
+        context = self._context
+        old = encode_text(self._original.yaml)
+        new = encode_text(self.yaml)
         path = context.config_dir / HBCORE_YAML
 
         def apply(on_progress: ProgressCallback) -> ApplyResult:
@@ -121,7 +123,8 @@ def _make_unknown_error(entries: Iterable[str]) -> ControlError:
 
 @answer_query.register
 def list_recipients(request: ListAlertRecipients, context: AdminContext) -> list[AlertRecipient]:
-    recipients, node = [], get_local_node_name()
+    recipients = []
+    node = get_local_node_name()
     for name, target in _expand(_load_targets(context), context):
         label = location = delivery.format_location(target.location)
         error = ""
@@ -137,7 +140,8 @@ def list_recipients(request: ListAlertRecipients, context: AdminContext) -> list
 def send_test(request: SendTestAlert, context: AdminContext) -> list[AlertRecipient]:
     if context.is_pacemaker and request.all_nodes:
         raise ControlError("pcmk-alert-all-nodes")
-    configured, node = _load_targets(context), get_local_node_name()
+    configured = _load_targets(context)
+    node = get_local_node_name()
     targets = tuple(target for target in configured if request.name in ("", _derive_name(target.to)))
     if request.url:
         targets = (AlertTarget(_parse_url(request.url)[0]),)

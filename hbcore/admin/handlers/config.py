@@ -84,7 +84,8 @@ def show_config(request: ShowConfig, context: AdminContext) -> ConfigFiles:
         cib = asyncio.run(snapshot.capture()).cib
         parts = mask_cib_secrets(describe_cib(cib), cib)
         return ConfigFiles(version=None, files={name: "\n".join(lines).encode() for name, lines in parts.items()})
-    files, number = _read_files(context), request.version
+    files = _read_files(context)
+    number = request.version
     if number is not None:
         files = _get_version(context, number).files
     else:
@@ -102,7 +103,8 @@ def show_config(request: ShowConfig, context: AdminContext) -> ConfigFiles:
 
 @answer_query.register
 def diff_config(request: DiffConfig, context: AdminContext) -> ConfigDiff:
-    current, history = _read_files(context), context.store.list_versions()
+    current = _read_files(context)
+    history = context.store.list_versions()
     if request.version is None and not history:
         raise ControlError("version-none", path=context.config_dir)
     if request.version is None and history[0].files != current:
@@ -115,7 +117,8 @@ def diff_config(request: DiffConfig, context: AdminContext) -> ConfigDiff:
 
 @answer_query.register
 def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory:
-    current, history = _read_files(context), context.store.list_versions()
+    current = _read_files(context)
+    history = context.store.list_versions()
     intermediate = {
         v.number - 1 for v in history if v.parent_number < v.number - 1 and (v.ha_cf or {}).get("continues")
     }
@@ -220,7 +223,8 @@ def list_settings(request: ListSettings, context: AdminContext) -> list[SettingI
     if context.is_pacemaker:
         cib = asyncio.run(snapshot.capture()).cib
         return cib_settings.list_settings(cib, asyncio.run(options.fetch_cluster_properties()))
-    files, config = _read_files(context), context.load_draft()[0]
+    files = _read_files(context)
+    config = context.load_draft()[0]
     editor = settings_edit.SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
     effective = editor.get_effective_values(config)
     choices = {
@@ -238,7 +242,8 @@ def list_settings(request: ListSettings, context: AdminContext) -> list[SettingI
 @plan_change.register
 def plan_setting(request: SetSetting, context: AdminContext) -> ChangePlan:
     refuse_pacemaker_options({"--defaults": request.defaults, "--node": request.node})
-    key, keys = request.key, settings_edit.KEYS
+    key = request.key
+    keys = settings_edit.KEYS
     if key not in keys:
         raise ControlError("setting-unknown", key=key, closest=find_closest(key, keys, 0.0), keys=", ".join(keys))
     if request.unset is bool(request.values) or (len(request.values) > 1 and key != "ping"):

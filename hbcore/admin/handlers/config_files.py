@@ -51,7 +51,8 @@ def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
 
 @plan_change.register
 def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
-    directory, node = context.config_dir, get_local_node_name()
+    directory = context.config_dir
+    node = get_local_node_name()
     for name, data in request.files.items():
         if name not in HOST_FILES and not is_shared_secret(name):
             raise ControlError("receive-name", name=name[:64])
@@ -61,7 +62,8 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
     before = {name: read_config_file(directory / name) for name in after}
     if (old := before.get("ha.cf")) and (new := after["ha.cf"]):
         after = {**after, "ha.cf": _keep_interface_names(old, new)}
-    steps, findings = list(_describe_private_files(directory, before, after)), check_files(directory, after)
+    steps = list(_describe_private_files(directory, before, after))
+    findings = check_files(directory, after)
     preview = DraftResult(
         command=context.command,
         files={

@@ -76,7 +76,8 @@ def plan_pacemaker_add(request: AddConstraint, context: AdminContext) -> ChangeP
 @plan_pacemaker_change.register
 def plan_pacemaker_remove(request: RemoveConstraint, context: AdminContext) -> ChangePlan:
     def remove(draft: CibDraft) -> str:
-        constraints, matches = constraint_edit.list_constraints(draft.cib), []
+        constraints = constraint_edit.list_constraints(draft.cib)
+        matches = []
         if not request.id:
             with ignore_unknown(draft.notes, "CIB"):
                 wanted = _resolve_in_cib(draft, request)
@@ -100,7 +101,8 @@ def _get_kind(request: AddConstraint | RemoveConstraint) -> str:
 
 def _resolve_in_files(editor: GroupFileEditor, request: AddConstraint | RemoveConstraint) -> ConstraintInfo:
     """Resolve the groups to their display names. A constraint whose target no longer exists can still be named."""
-    names, kind = editor.list_display_names(), _get_kind(request)
+    names = editor.list_display_names()
+    kind = _get_kind(request)
     refuse_pacemaker_options({kind: kind in LOCATION_KINDS})
     wanted = ConstraintInfo(group=names[editor.find_group(request.group)], kind=kind, other=request.other)
     if wanted in editor.list_constraints():
@@ -110,7 +112,8 @@ def _resolve_in_files(editor: GroupFileEditor, request: AddConstraint | RemoveCo
 
 def _resolve_in_cib(draft: CibDraft, request: AddConstraint | RemoveConstraint) -> Constraint:
     """Return the constraint with default roles and score. One for a node that no longer exists can still be named."""
-    kind, group = _get_kind(request), cib_editor.find_constraint_subject(draft, request.group)
+    kind = _get_kind(request)
+    group = cib_editor.find_constraint_subject(draft, request.group)
     if kind in LOCATION_KINDS:
         located = [item.other for item in constraint_edit.list_constraints(draft.cib) if item.kind == kind]
         nodes = list(dict.fromkeys([*draft.nodes, *(located if isinstance(request, RemoveConstraint) else ())]))

@@ -120,7 +120,8 @@ def _examine_this_node(status: ClusterStatus, group: GroupStatus) -> NodeCopy:
     started_at = stopped_at = None
     for event in local_daemon.query(lambda client: client.get_events(limit=MAX_EVENTS)):
         if (event.node, event.subject, event.code) == (status.node, group.name, "group-started"):
-            started_at, stopped_at = event.at, None
+            started_at = event.at
+            stopped_at = None
         elif (event.node, event.subject, event.code) == (status.node, group.name, "group-stopped"):
             stopped_at = event.at
     return NodeCopy(
@@ -240,7 +241,8 @@ def plan_recovery(request: RecoverSplitBrain, context: AdminContext) -> ChangePl
 
 
 def _build_preview(victim: NodeCopy, survivor: NodeCopy) -> DraftResult:
-    steps, devices = [], []
+    steps = []
+    devices = []
     for item in (item for item in victim.resources if not item.connected):
         backing = [volume.backing_device for volume in item.volumes]
         args = {"resource": item.resource, "devices": ", ".join(backing), "amount": format_amount(item.changed_bytes)}
@@ -273,7 +275,8 @@ def _run_parts(run_victim: PartRunner, run_survivor: PartRunner, on_progress: Pr
 
     If the survivor connected first, DRBD could detect the split brain again and drop the connection.
     """
-    armed_or_done, survivor = threading.Event(), ApplyResult()
+    armed_or_done = threading.Event()
+    survivor = ApplyResult()
 
     def relay(message: Message) -> None:
         on_progress(message)
@@ -302,10 +305,12 @@ def _plan_local_part(
     _require_examined(status, group, [copy])
     if is_victim:
         split_brain.require_discardable(group.display_name, copy)
-        step, apply = make_message(ARMED_CODE, node=copy.node), partial(_discard_copy, copy, context.wait)
+        step = make_message(ARMED_CODE, node=copy.node)
+        apply = partial(_discard_copy, copy, context.wait)
     else:
         split_brain.require_usable(copy)
-        step, apply = make_message("recover-connecting", node=copy.node), partial(_connect_copy, copy)
+        step = make_message("recover-connecting", node=copy.node)
+        apply = partial(_connect_copy, copy)
     base = split_brain.compute_digest(copy, is_discarded=is_victim)
     return ChangePlan(DraftResult(command=context.command, steps=[step], base=base), apply, "recover-changed")
 
@@ -376,7 +381,8 @@ def _disarm(node: str, names: Sequence[str]) -> None:
 
 def _follow_resync(node: str, names: Sequence[str], limit_s: float, on_progress: ProgressCallback) -> bool:
     """Report the progress for at most `limit_s`, and return whether the resync has finished."""
-    deadline, reported = time.monotonic() + limit_s, -1
+    deadline = time.monotonic() + limit_s
+    reported = -1
     while True:
         current = list(map(_read_details, names))
         if not all(now.state.connected for now in current):

@@ -106,7 +106,8 @@ def _describe_protection(config: ClusterConfig) -> Iterator[ConfigFinding]:
     for node in config.resource_nodes:
         nodes_by_method[config.fence_method(node)].append(node)
     for method, nodes in sorted(nodes_by_method.items()):
-        is_protected, code = method in ("device", "watchdog"), f"fence-method-{method}"
+        is_protected = method in ("device", "watchdog")
+        code = f"fence-method-{method}"
         yield make_finding("note" if is_protected else "warning", code, nodes=", ".join(nodes), node=nodes[0])
     registered = config.storage_fenced_nodes
     if registered and (locked_out := [node for node in config.resource_nodes if node not in registered]):
@@ -206,7 +207,8 @@ def _list_members(entry: Entry) -> list[Entry]:
 @plan_change.register
 def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
-    config, wanted = editor.config, _decode_params(request) | ({"agent": request.agent} if request.agent else {})
+    config = editor.config
+    wanted = _decode_params(request) | ({"agent": request.agent} if request.agent else {})
     try:
         known = list(dict.fromkeys((*config.nodes, *config.fenceable_nodes)))
         node = name_matching.resolve_name("node", request.node, known, allow_prefix=False)

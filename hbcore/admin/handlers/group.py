@@ -30,7 +30,8 @@ def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
     try:
         group = editor.find_group(request.group)
     except ControlError as error:
-        names, before = editor.list_display_names(), editor.files
+        names = editor.list_display_names()
+        before = editor.files
         if error.code != "unknown-group" or request.settings.name not in names:
             raise
         editor.edit_group(names.index(request.settings.name), request)

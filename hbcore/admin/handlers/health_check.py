@@ -33,7 +33,8 @@ def plan_resource_check(request: SetResourceCheck, context: AdminContext) -> Cha
 @plan_change.register
 def plan_group_check(request: SetGroupCheck, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
-    group, changes = editor.find_group(request.group), list_changes(request.check)
+    group = editor.find_group(request.group)
+    changes = list_changes(request.check)
     used = editor.list_group_checks(group)
     if request.remove:
         if (name := _select_check(request, used)) in used:

@@ -64,7 +64,9 @@ def collect_facts(request: CollectFacts, context: AdminContext) -> NodeFacts:
 def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescription:
     if context.is_pacemaker:
         raise ControlError("service-is-pacemaker")
-    is_running, config, status = bool(service.find_pid()), parse_draft(context.store.read_files()), None
+    is_running = bool(service.find_pid())
+    config = parse_draft(context.store.read_files())
+    status = None
     with contextlib.suppress(ControlError):
         status = local_daemon.get_status() if is_running else None
     return NodeDescription(

@@ -42,7 +42,8 @@ def plan_remove(request: RemoveServer, context: AdminContext) -> ChangePlan:
 
 
 def _plan_edit(context: AdminContext, edit: Callable[[str], str]) -> ChangePlan:
-    path, before = context.config_dir / LDIRECTORD_CF, context.read_files()
+    path = context.config_dir / LDIRECTORD_CF
+    before = context.read_files()
     if (data := before[LDIRECTORD_CF]) is None:
         raise ControlError("lvs-no-file", path=path)
     try:

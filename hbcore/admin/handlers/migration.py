@@ -42,7 +42,8 @@ def _require_root(context: AdminContext) -> None:
 @answer_query.register
 def inspect_migration(request: InspectMigration, context: AdminContext) -> NodeMigrationState:
     _require_root(context)
-    record, retired = storage.read_record(), storage.read_record(RETIRED_FILE)
+    record = storage.read_record()
+    retired = storage.read_record(RETIRED_FILE)
     if (known := record or retired) is None:
         description = run_query(DescribeNode(), context)
     else:

@@ -290,7 +290,8 @@ def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
 
 def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: ProgressCallback) -> int:
     """Write and load each step of a node list change, and return the number of the last version."""
-    config_dir, version = context.config_dir, 0
+    config_dir = context.config_dir
+    version = 0
     if change.edit.remove and change.cluster:
         _sleep_deadtime(config_dir)  # the node may have left only a moment ago
     for index, (texts, step_edit) in enumerate(change.steps):

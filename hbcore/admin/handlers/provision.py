@@ -52,7 +52,8 @@ ADDRESS_PROBE_GAP_MS = 150
 
 @answer_query.register
 def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
-    route, is_root = procfs_net.find_default_route(), os.geteuid() == 0
+    route = procfs_net.find_default_route()
+    is_root = os.geteuid() == 0
     return HostSurvey(
         node=get_local_node_name(),
         version=__version__,
@@ -86,7 +87,9 @@ def inspect_draft(request: InspectDraft, context: AdminContext) -> NodeFacts:
 @answer_query.register
 def probe_heartbeats(request: ProbeHeartbeats, context: AdminContext) -> list[str]:
     """Send from an ephemeral port, so that a stateful firewall does not mistake the peers' datagrams for replies."""
-    token, heard, answered = request.token.encode(), set[str](), set[str]()
+    token = request.token.encode()
+    heard = set[str]()
+    answered = set[str]()
     with socket.socket(type=socket.SOCK_DGRAM) as listener, socket.socket(type=socket.SOCK_DGRAM) as sender:
         try:
             listener.bind(("", request.port if request.sources else 0))

@@ -23,7 +23,9 @@ from hbcore.messages.coded_text import coded, join_reasons
 @plan_change.register
 @plan_pacemaker_change.register
 def plan_setup(request: SetUpBackend, context: AdminContext) -> ChangePlan:
-    ip, host, old = _parse_vip(request.address), asyncio.run(_read_interfaces()), host_setup.load_setup()
+    ip = _parse_vip(request.address)
+    host = asyncio.run(_read_interfaces())
+    old = host_setup.load_setup()
     if request.undo:
         new = host_setup.without_address(old, ip)
         plan = host_setup.plan_changes(old, new, host) if ip in old.addresses else RealServerPlan()

@@ -18,9 +18,12 @@ from hbcore.pacemaker.cib import meta
 
 @plan_change.register
 def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
-    editor, params, policy = GroupFileEditor(context), decode_params(request.params), parse_policy(request.policy)
+    editor = GroupFileEditor(context)
+    params = decode_params(request.params)
+    policy = parse_policy(request.policy)
     group = editor.find_group(request.group)
-    members, before = editor.list_members(group), editor.files
+    members = editor.list_members(group)
+    before = editor.files
     after = None if request.after is None else find_member(request.after, members)
     current = group_edit.list_resources(before, group)
     for index, existing in enumerate(current):

@@ -168,6 +168,7 @@ def _validate(files: Mapping[str, RenderedFile], fallback: SourceLocation, repor
             for name in (name for name in files if name.startswith("ldirectord")):
                 problems += lvs_load.load(directory, name)[1]
     for problem in (problem for problem in problems if problem.severity is not Severity.NOTE):
-        name, line = problem.location.file, problem.location.line
+        name = problem.location.file
+        line = problem.location.line
         origin = files[name].origins.get(line, fallback) if name in files else fallback
         report.add(origin, problem.severity, problem.code, **dict(problem.args))

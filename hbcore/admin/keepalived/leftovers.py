@@ -56,7 +56,8 @@ def report_leftovers(block: Directive, report: ImportReport) -> None:
         if directive.handled:
             report_leftovers(directive, report)
             continue
-        keyword, is_nested = directive.keyword, bool(block.keyword)
+        keyword = directive.keyword
+        is_nested = bool(block.keyword)
         known = next((row for row in KNOWN_KEYWORDS if re.fullmatch(row[2], keyword)), None)
         if keyword == "track_file" and not is_nested:  # only a definition; its use in an instance is the error
             report.note(directive.location, "import-not-needed", keyword=keyword)

@@ -194,12 +194,14 @@ def _unquote(word: str) -> str:
 
 class _Parser:
     def __init__(self, path: str, node: str, report: ImportReport, copies: Mapping[str, str] | None) -> None:
-        self._copies, self._prefix = copies, "" if copies is None else f"{node}:"
+        self._copies = copies
+        self._prefix = "" if copies is None else f"{node}:"
         self.texts: dict[str, str] = {}
         self.root = Directive("", (), SourceLocation(self._prefix + path), has_block=True, handled=True)
         self.open_blocks = [self.root]
         self.is_conditional = False
-        self._node, self._report = node, report
+        self._node = node
+        self._report = report
         self._file_count = self._line_count = 0
 
     def read(self, path: str, origin: SourceLocation, depth: int) -> None:

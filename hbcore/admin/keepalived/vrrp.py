@@ -123,7 +123,9 @@ class VrrpReader:
     def __init__(
         self, root: Directive, scripts: ScriptReader, report: ImportReport, adjust_priority: Callable[[int], int] = int
     ) -> None:
-        self._root, self._report, self._adjust_priority = root, report, adjust_priority
+        self._root = root
+        self._report = report
+        self._adjust_priority = adjust_priority
         self._scripts = scripts
         self._globals = merge_global_defs(root)
         self._down_adverts = report.read_int(self._globals, "vrrp_down_timer_adverts", default=3, low=1, high=100)
@@ -311,7 +313,8 @@ class VrrpReader:
         if is_master:
             for cleared in block.take("nopreempt", "preempt_delay"):
                 report.warning(cleared.location, "import-cleared-by-master", keyword=cleared.keyword)
-            preempt, delay_s = True, 0
+            preempt = True
+            delay_s = 0
         advert_s = report.read_number(block, "advert_int", default=1, low=0.01, high=255)
         down_adverts = report.read_int(block, "down_timer_adverts", default=self._down_adverts, low=1, high=100)
         trackers = tuple(self._read_trackers(block))
@@ -353,7 +356,8 @@ class VrrpReader:
         host_prefix = 128 if ":" in ip else 32
         prefix = int(report.parse_number(entry, length, 1, host_prefix) or 0) if slash else host_prefix
         address = Address(ip, prefix, interface)
-        words, label = iter(entry.args), ""
+        words = iter(entry.args)
+        label = ""
         for option in words:
             if option == "dev":
                 address = replace(address, device=next(words, ""))

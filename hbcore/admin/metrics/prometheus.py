@@ -247,7 +247,8 @@ def _build_check_metrics(status: ClusterStatus) -> Iterator[Metric]:
 
 def _build_replica_metrics(status: ClusterStatus) -> Iterator[Metric]:
     """Yield the metrics of the reporting node's own DRBD replicas. Values that it could not read are omitted."""
-    names, disk_states = status.display_names, [disk.value for disk in DiskState]
+    names = status.display_names
+    disk_states = [disk.value for disk in DiskState]
     replicas = [
         ({"group": names.get(r.group, r.group), "resource": r.resource, "node": r.node}, r)
         for r in status.replicas

@@ -81,7 +81,8 @@ def list_committed_properties(exported: Element, plan: MigrationPlan) -> dict[st
 
 def render(cib: Element, properties: Mapping[str, str]) -> str:
     """Return the text of a CIB with other cluster properties."""
-    cib, scope = copy.deepcopy(cib), SettingScope()
+    cib = copy.deepcopy(cib)
+    scope = SettingScope()
     for name, value in properties.items():
         attributes.write_value(scope.create_element(cib), name, value, scope.set_tag)
     return ElementTree.tostring(cib, encoding="unicode")
@@ -181,7 +182,8 @@ def is_idle() -> bool:
 def _check_actions(actions: Sequence[Element], plan: MigrationPlan, absent: Collection[str]) -> None:
     members = {resource.id for resource in plan.resources}
     for item in actions:
-        action, node = item.get("action", ""), item.get("source", item.get("node", ""))
+        action = item.get("action", "")
+        node = item.get("source", item.get("node", ""))
         if node not in absent and item.tag == "node_action":
             raise ControlError("migration-would-fence", node=node, reason=item.get("reason", ""))
         if node not in absent and item.get("resource") in members and action != "start":

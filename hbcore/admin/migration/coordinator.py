@@ -170,7 +170,8 @@ def _run_schedule(
 
 def _conclude(result: ApplyResult, done_code: str, stopped_code: str, absent: Collection[str]) -> ApplyResult:
     if result.refusal is not None:
-        step, node = result.details["step"], result.details["node"]
+        step = result.details["step"]
+        node = result.details["node"]
         return replace(result, refusal=make_message(stopped_code, step=step, node=node, error=result.refusal.coded))
     reminders = [make_message("migration-absent-remains", node=node) for node in absent]
     return replace(result, messages=[*result.messages, make_message(done_code), *reminders])

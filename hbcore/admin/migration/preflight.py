@@ -63,7 +63,8 @@ def read_interfaces(config: ClusterConfig) -> InterfaceTable:
 
 def list_link_addresses(config: ClusterConfig) -> list[str]:
     """Return this node's address on each heartbeat interface. Sorting puts a subnet in the same place on all nodes."""
-    table, found = read_interfaces(config), []
+    table = read_interfaces(config)
+    found = []
     for device in {link.device for link in config.links if link.is_network}:
         found += [ip_address(item.ip) for item in table.get_base_addresses(device) if not is_link_local(item.ip)][:1]
     return [str(address) for address in sorted(found, key=lambda address: (address.version, address.packed))]
@@ -83,7 +84,8 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
     Raises:
         ControlError: The cluster is not ready, or Pacemaker would interrupt a resource.
     """
-    source, status = load_source(get_config_dir()), local_daemon.get_status()
+    source = load_source(get_config_dir())
+    status = local_daemon.get_status()
     config = source.config
     if status.node in config.witnesses:
         _check_cluster(config, status)
@@ -196,7 +198,8 @@ def _check_pacemaker(node: str, files: Mapping[str, bytes]) -> None:
 
 def _check_agents(node: str, exported: Element) -> None:
     for item in exported.iterfind("configuration/resources//primitive[@class='ocf']"):
-        provider, kind = item.get("provider", ""), item.get("type", "")
+        provider = item.get("provider", "")
+        kind = item.get("type", "")
         path, problem = ocf.find(f"{provider}:{kind}")
         if problem and ("ocf", provider, kind) != SCRIPT_AGENT:
             raise ControlError("migration-missing", node=node, name=path)

@@ -105,7 +105,8 @@ def begin(request: BeginMigration) -> None:
 
 def check_step(request: RunMigrationStep) -> MigrationRecord:
     """Return this node's record. Raise ControlError if it does not allow the step."""
-    node, record = get_local_node_name(), storage.read_record()
+    node = get_local_node_name()
+    record = storage.read_record()
     if record is None or record.plan.id != request.id or request.step == "record":
         raise ControlError("migration-unknown", node=node)
     if node in request.absent or not set(request.absent) <= set(record.plan.nodes):
@@ -351,7 +352,8 @@ def _observe_probes(context: StepContext) -> Observation:
 
 def _observe(context: StepContext) -> None:
     def compare() -> Observation:
-        now, status = _observe_probes(context), local_daemon.get_status()
+        now = _observe_probes(context)
+        status = local_daemon.get_status()
         local = {(g.name, r.name): r.state for g in status.groups for r in g.resources if r.node == context.node}
         expected = {item.id: local.get((item.group, item.name), "stopped") for item in context.plan.resources}
         for resource, found in cib.read_probes(now.snapshot.cib, context.plan, context.node).items():
@@ -379,7 +381,8 @@ def _list_committed_properties(context: StepContext) -> Mapping[str, str]:
 def _commit(context: StepContext) -> None:
     def attempt() -> None:
         if not cib.is_committed(_observe_members(context).snapshot.cib):
-            now, properties = _observe_probes(context), _list_committed_properties(context)
+            now = _observe_probes(context)
+            properties = _list_committed_properties(context)
             cib.check_commit(now.snapshot.cib, properties, context.plan, context.absent)
             cib.set_properties(now.snapshot.cib, properties)
 

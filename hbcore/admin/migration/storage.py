@@ -118,7 +118,8 @@ def uninstall() -> None:
     """Delete the CIB, and put back what `install` has replaced. Pacemaker must be stopped."""
     delete_cib()
     for name in _list_staged():
-        path, previous = _locate(name)[0], _get_work_path(_PREVIOUS, name)
+        path = _locate(name)[0]
+        previous = _get_work_path(_PREVIOUS, name)
         if previous.exists():
             _write(path, previous.read_bytes(), stat.S_IMODE(previous.stat().st_mode))
         else:

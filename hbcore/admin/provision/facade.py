@@ -83,7 +83,8 @@ class _CancelableChannel:
     """A channel that calls `check` before each request, which raises ControlError once the caller has left."""
 
     def __init__(self, channel: AdminChannel, check: Callable[[], None]) -> None:
-        self._channel, self._check = channel, check
+        self._channel = channel
+        self._check = check
 
     def query(self, request: QueryRequest[T]) -> T:
         self._check()
@@ -108,8 +109,10 @@ class ProvisionSession:
     """
 
     def __init__(self, host_key_prompt: HostKeyPrompt, on_progress: ProgressCallback) -> None:
-        self._loop, self._context = asyncio.get_running_loop(), contextvars.copy_context()
-        self._host_key_prompt, self._on_progress = host_key_prompt, on_progress
+        self._loop = asyncio.get_running_loop()
+        self._context = contextvars.copy_context()
+        self._host_key_prompt = host_key_prompt
+        self._on_progress = on_progress
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._canceled = threading.Event()  # that of the running job
         self._channels: dict[ConnectionTarget, AdminChannel] = {}
@@ -218,7 +221,8 @@ class ProvisionSession:
 
         def apply() -> ProvisionOutcome:
             host = self._inspect(target)
-            draft, messages = preview(host.node, host.channel, request), []
+            draft = preview(host.node, host.channel, request)
+            messages = []
             if errors := [f for found in draft.findings.values() for f in found if f.severity == "error"]:
                 raise ControlError(errors[0].code, errors[0].coded)
             if draft.changed:
@@ -295,7 +299,8 @@ class ProvisionSession:
     def _check_access(self, targets: Sequence[str], build: Callable[[list[Host]], CheckedPlan]) -> CheckedPlan:
         """Return the result of `build` for the hosts, or else the error of every host that cannot be used."""
         names = [parse_host(target).host if target else "localhost" for target in targets]
-        hosts, issues = [], []
+        hosts = []
+        issues = []
         for name, target in zip(names, targets, strict=True):
             try:
                 hosts.append(self._inspect(target))

@@ -37,7 +37,8 @@ def plan_installation(hosts: Sequence[Host], texts: Mapping[str, str]) -> tuple[
     """
     check_compatible(hosts)
     files: FileContents = {name: text.encode() for name, text in texts.items()}
-    nodes, names = parse_draft(files).nodes, [host.node for host in hosts]
+    nodes = parse_draft(files).nodes
+    names = [host.node for host in hosts]
     if set(nodes) != set(names):
         raise ControlError("import-other-hosts", nodes=", ".join(nodes), hosts=", ".join(names))
     source = hosts[names.index(nodes[0])]

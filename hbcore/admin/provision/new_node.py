@@ -57,7 +57,8 @@ def plan_new_node(
     Raises:
         ControlError: The change is not possible now, or the host is unsuitable or a part of another cluster.
     """
-    member, host = inspect_host(cluster), inspect_host(newcomer)
+    member = inspect_host(cluster)
+    host = inspect_host(newcomer)
     check_compatible([member, host])
     status = plan.read_status(member) if member.survey.daemon_running else None
     if status is not None and not host.survey.daemon_running:

@@ -182,7 +182,8 @@ def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple
 
 
 def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOptions:
-    first, servers = hosts[0], hosts[: len(options.servers)]
+    first = hosts[0]
+    servers = hosts[: len(options.servers)]
     vip = _place_address(parse_address(options.address), servers) if options.address else None
     links = tuple(
         (subnet.device, tuple(found.ip for host in hosts if (found := host.find_subnet(subnet.network))))
@@ -239,7 +240,8 @@ def _select_networks(options: SetupOptions, hosts: Sequence[Host], vip: Address 
 
 def _is_as_requested(existing: FileContents, generated: FileContents, options: SetupOptions) -> bool:
     """True if a configuration has the requested nodes and group, and every setting that the options give."""
-    config, wanted = parse_draft(existing), parse_draft(generated)
+    config = parse_draft(existing)
+    wanted = parse_draft(generated)
     profile = hbcore_yaml.parse((existing.get(HBCORE_YAML) or b"").decode("utf-8", "replace"))[0].profile
     group = _find_group(config, wanted.groups[0]) if wanted.groups else None
     return (

@@ -128,7 +128,8 @@ def _find_exposures(status: ClusterStatus) -> Iterator[_Exposure]:
     unfenced = _list_unfenced_nodes(status)
     exposures: dict[str, _Exposure] = {}
     for gap in status.protection.gaps:
-        name, nodes = RISK_BY_GAP.get(gap.code, gap.code), _list_gap_nodes(gap, status)
+        name = RISK_BY_GAP.get(gap.code, gap.code)
+        nodes = _list_gap_nodes(gap, status)
         groups = groups_by_gap.get(gap.code, [])
         if name == UNFENCED_NODE:
             unfenced = nodes or unfenced

@@ -53,7 +53,9 @@ async def apply_and_follow(
     """
     client = await get_client()
     status: JobStatus | None = None
-    offset, failed_at, is_notified = 0, None, False
+    offset = 0
+    failed_at = None
+    is_notified = False
     while True:
         try:
             client = client if failed_at is None else await get_client()
@@ -70,7 +72,9 @@ async def apply_and_follow(
                 on_progress(make_message("job-reconnecting", target=client.target_name))
             await asyncio.sleep(RETRY_INTERVAL_S)
             continue
-        offset, failed_at, is_notified = offset + len(status.progress), None, False
+        offset = offset + len(status.progress)
+        failed_at = None
+        is_notified = False
         for message in status.progress:
             on_progress(message)
         if status.result is not None:

@@ -300,7 +300,8 @@ class ApiClient:
             while self._events:
                 yield EventUpdate(self._events.popleft())
             if self._pending_status is not None:
-                update, self._pending_status = self._pending_status, None
+                update = self._pending_status
+                self._pending_status = None
                 yield update
             if self._disconnect_error is not None and not self._events:
                 raise self._disconnect_error

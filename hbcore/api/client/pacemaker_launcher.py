@@ -48,7 +48,8 @@ def is_pacemaker_host() -> bool:
     """
     if os.environ.get("HBCORE_CONFIG") or not shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin"):
         return False
-    sockets, has_ha_cf = _list_unix_sockets(), os.path.exists(get_config_dir() / "ha.cf")
+    sockets = _list_unix_sockets()
+    has_ha_cf = os.path.exists(get_config_dir() / "ha.cf")
     try:
         if is_locked(get_runtime_dir() / LOCK_FILE):
             return False

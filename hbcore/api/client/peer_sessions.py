@@ -297,7 +297,8 @@ async def _add_split_brain_alarms(
                         waiting.discard(node)
         waiting.discard(node)
 
-    tasks, started_at = [asyncio.create_task(follow(node)) for node in waiting], time.monotonic()
+    tasks = [asyncio.create_task(follow(node)) for node in waiting]
+    started_at = time.monotonic()
     contradictions: tuple[Contradiction, ...] = ()
     try:
         while True:

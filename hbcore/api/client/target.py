@@ -83,7 +83,8 @@ def parse_host(text: str) -> ConnectionTarget:
         host, _, port = rest.partition(":")
         valid = port != ""
     else:
-        host, valid = rest, True
+        host = rest
+        valid = True
     if at_sign:
         valid = valid and _USER_PATTERN.match(user) is not None
     if port:

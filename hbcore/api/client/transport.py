@@ -126,7 +126,8 @@ def connect_socket(path: Path) -> socket.socket:
         return sock
     except OSError as error:
         sock.close()
-        is_backlog_full, has_no_listener = error.errno == errno.EAGAIN, error.errno in NO_DAEMON_ERRNOS
+        is_backlog_full = error.errno == errno.EAGAIN
+        has_no_listener = error.errno in NO_DAEMON_ERRNOS
         if is_backlog_full or (has_no_listener and _is_daemon_running(path)):
             raise DaemonNotReadyError from None
         if has_no_listener and (backend_sock := launch_pacemaker_backend(path)) is not None:

@@ -198,7 +198,8 @@ class ClientConnection:
             line = self._queue.popleft()
             self._queued_bytes -= len(line)
             return line
-        status, self._pending_status = self._pending_status, None
+        status = self._pending_status
+        self._pending_status = None
         return status
 
     async def _write_loop(self) -> None:

@@ -168,7 +168,8 @@ def _run_listhblinks(query: ClStatusQuery, status: ClusterStatus) -> ClStatusRes
 
 
 def _run_hblinkstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
-    name, link = _resolve_node(query.args[0], status), query.args[1]
+    name = _resolve_node(query.args[0], status)
+    link = query.args[1]
     links = _list_links(name, status)
     if link not in links:
         raise BadParameterError(format_message("cl-no-link", link=link, name=name, known=", ".join(links) or "-"))
@@ -186,7 +187,8 @@ def _run_hblinkstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusRe
 
 
 def _run_clientstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
-    name, client = _resolve_node(query.args[0], status), query.args[1]
+    name = _resolve_node(query.args[0], status)
+    client = query.args[1]
     line = format_message("cl-is-client", client=client, name=name, state="offline") if query.human else "offline"
     return ClStatusResult(EXIT_FAILURE, (line,), format_message("cl-no-clients", client=client))
 

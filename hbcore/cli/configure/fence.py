@@ -125,7 +125,8 @@ def check_devices(
     else:
         rows = [format_message("fence-check-columns").split("|")]
         for check in checks:
-            device, result = check.device, format_message("check-result-failed" if check.error else "check-result-ok")
+            device = check.device
+            result = format_message("check-result-failed" if check.error else "check-result-ok")
             power = format_message(f"fence-power-{check.power}")
             rows.append([device.node, str(device.level), device.agent, check.checked_from, power, result])
         table = render.format_table(rows, render.Colorizer(sys.stdout), indent="")

@@ -83,7 +83,8 @@ def _record_option_order(plain: HbctlCommand) -> HbctlCommand:
 
 def _pair_additions(resources: Sequence[str], predecessors: Sequence[str]) -> list[ResourceAddition]:
     """Give each --after to the --add that precedes it."""
-    ctx, remaining = click.get_current_context(), iter(predecessors)
+    ctx = click.get_current_context()
+    remaining = iter(predecessors)
     after: list[str | None] = []
     for name in ctx.meta[_OPTION_ORDER]:
         if name == "added":

@@ -98,7 +98,8 @@ def _execute(invocation: Invocation, plan: ProvisionPlan, report: dict[str, Any]
         report_progress(invocation, message)
 
     def on_step(index: int) -> None:
-        step, report["changed"] = plan.steps[index], index > 0
+        step = plan.steps[index]
+        report["changed"] = index > 0
         on_progress(Message(code="setup-step", text=f"[{index + 1}/{len(plan.steps)}] {step.node}: {step.text}"))
 
     try:

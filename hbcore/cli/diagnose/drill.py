@@ -243,7 +243,8 @@ def _format_report(
             longest=_format_ms(max(durations_ms)),
             text=format_message(f"drill-{gap}"),
         )
-    lost, split = totals.counts[LOST_WRITES], totals.counts[SPLIT_BRAINS]
+    lost = totals.counts[LOST_WRITES]
+    split = totals.counts[SPLIT_BRAINS]
     if lost or split:
         yield format_message("drill-stale-data", lost=lost, split=split)
     elif not totals.overlaps_ms:

@@ -212,7 +212,9 @@ def resolve_names(action: Action, status: ClusterStatus) -> Action:
     Raises:
         ControlError: A node, group or resource name is unknown or ambiguous.
     """
-    node, group, resource = action.node, action.group, action.resource
+    node = action.node
+    group = action.group
+    resource = action.resource
     if group is not None:
         group = name_matching.resolve_cluster_group(group, status, allow_prefix=action.verb != "drbd-promote")
     if resource is not None:
@@ -337,7 +339,8 @@ async def _wait(client: ApiClient, command_id: int, timeout_s: float, *, is_quie
     try:
         while not is_quiet and not (await asyncio.wait([settled], timeout=PROGRESS_POLL_S))[0]:
             progress = await client.wait_settled(command_id, 0.0)
-            text, elapsed_s = "; ".join(message.text for message in progress.messages), progress.elapsed_ms / 1000
+            text = "; ".join(message.text for message in progress.messages)
+            elapsed_s = progress.elapsed_ms / 1000
             if text and not progress.done and (text != reported or elapsed_s - reported_s >= PROGRESS_REPEAT_S):
                 print_notice(format_message("action-waiting", seconds=round(elapsed_s), text=text))
                 reported, reported_s = text, elapsed_s

@@ -67,7 +67,8 @@ def list_resources(invocation: Invocation, group: str | None) -> int:
 def show_resource(invocation: Invocation, resource: str, group: str | None) -> int:
     status = query_status(invocation)
     group, resource = name_matching.resolve_resource(resource, group, status)
-    parent, colorize = _find_group(status, group), Colorizer(sys.stdout)
+    parent = _find_group(status, group)
+    colorize = Colorizer(sys.stdout)
     selected = next((item for item in parent.resources if item.name == resource), None)
     if selected is None:  # the name of a clone's resource, which stands for all instances
         names = [item.name for item in parent.resources if item.name.startswith(f"{resource}@")]

@@ -26,7 +26,8 @@ from hbcore.messages import format_message
 def pacemaker(invocation: Invocation, addresses: Sequence[str], rollback: bool, absent: Sequence[str]) -> int:
     if rollback and addresses:
         raise click.UsageError(format_message("migration-usage-address"))
-    invocation, absent = bypass_socket(invocation), sorted({node.lower() for node in absent})
+    invocation = bypass_socket(invocation)
+    absent = sorted({node.lower() for node in absent})
 
     def report_step(step: MigrationStep, node: str, message: Message) -> None:
         event = {"step": step, "node": node, "text": message.text}

@@ -22,7 +22,8 @@ from hbcore.cli.output import EXIT_OK
 @option("--enable", is_flag=True, help="help-start-enable")
 @confirmation_options
 def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
-    invocation, request = bypass_socket(invocation), StartDaemon(enable=enable)
+    invocation = bypass_socket(invocation)
+    request = StartDaemon(enable=enable)
     unasked = dataclasses.replace(invocation, yes=True)  # a start interrupts nothing, unless it gets a node fenced
     if not all_nodes:
         return run_change(unasked, request)

@@ -115,14 +115,14 @@ def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> Gro
 def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
     """Apply `change` to the group at index `group` in haresources."""
     drafts = _parse_drafts(files.haresources)
-    draft, text, yaml = drafts[group], files.haresources, files.yaml
+    draft = drafts[group]
+    text = files.haresources
+    yaml = files.yaml
     if change.comment is not None:
         text = haresources_edit.set_comment(text, group, change.comment, _collect_nodes(drafts, draft))
     if change.preferred_node:
-        text, draft.words[0] = (
-            haresources_edit.replace_word(text, group, 0, change.preferred_node),
-            change.preferred_node,
-        )
+        text = haresources_edit.replace_word(text, group, 0, change.preferred_node)
+        draft.words[0] = change.preferred_node
     for index, word in change.replaced.items():
         text = haresources_edit.replace_word(text, group, index + 1, word)
         if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:
@@ -214,7 +214,8 @@ def _list_acceptance_paths(yaml: str) -> list[tuple[str, ...]]:
 
 def _find_policy_path(yaml: str, group: GroupLine, resource: int) -> tuple[str, ...]:
     """The key is the resource's name, unless the file already uses its text in haresources."""
-    parent, word = ("groups", group.name, "resources"), haresources.format_resource(group.resources[resource])
+    parent = ("groups", group.name, "resources")
+    word = haresources.format_resource(group.resources[resource])
     return *parent, word if yaml_edit.has_key(yaml, (*parent, word)) else group.resources[resource].name
 
 
@@ -247,7 +248,8 @@ def _remove_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
 
 def _reset_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
     """Like `_remove_policy`, but a disabled resource stays disabled."""
-    parent, name = ("groups", draft.name, "resources"), draft.names[index]
+    parent = ("groups", draft.name, "resources")
+    name = draft.names[index]
     paths = [(*parent, key, "disabled") for key in (name, draft.words[index])]
     values = [value for path in paths for value in yaml_edit.get_scalars(yaml, path)]
     yaml = _remove_policy(yaml, draft, index)
@@ -256,7 +258,8 @@ def _reset_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
 
 def _rename_policies(yaml: str, draft: _GroupDraft, group: GroupLine) -> str:
     """Return `yaml` with the resources' keys from before the edit replaced by their names in `group`."""
-    parent, names = ("groups", draft.name, "resources"), [resource.name for resource in group.resources]
+    parent = ("groups", draft.name, "resources")
+    names = [resource.name for resource in group.resources]
     renames = [(old, new) for old, new in zip(draft.names[1:], names, strict=True) if yaml and old and old != new]
     # Two instances of an agent may swap their names. No real name contains a space.
     for old, new in renames:
@@ -320,7 +323,8 @@ def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
         elif yaml:
             yaml = yaml_edit.remove_key(yaml, (*group_path, key))
     for index, policy in change.policies.items():
-        path, values = _find_policy_path(yaml, group, index), {key: value for key, value in policy.items() if value}
+        path = _find_policy_path(yaml, group, index)
+        values = {key: value for key, value in policy.items() if value}
         if yaml_edit.has_key(yaml, path):
             for key, value in values.items():
                 yaml = yaml_edit.set_data(yaml, (*path, key), value)

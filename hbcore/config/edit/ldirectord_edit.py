@@ -122,7 +122,8 @@ def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
 
 def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable[[str], str | None]) -> str:
     """Apply `edit_line` to every line that defines the server. A result of None deletes the line."""
-    virtuals, endpoint = _parse_services(text), _parse_server(server)
+    virtuals = _parse_services(text)
+    endpoint = _parse_server(server)
     candidates = [
         (entry, real) for entry in virtuals if service in ("", format_service(entry)) for real in entry.real_servers
     ]

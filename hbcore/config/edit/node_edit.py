@@ -50,7 +50,8 @@ def edit_ha_cf(text: str, change: NodeEdit) -> str:
 def _restore_port(text: str, media: Media, port: int) -> str:
     """Move the first link of `media` above one `udpport` line after another, until it has `port`."""
     while (first := next((link for link in ha_cf.parse(text)[0].links if link.media is media), None)) is not None:
-        lines, index = text.split("\n"), first.location.line - 1
+        lines = text.split("\n")
+        index = first.location.line - 1
         settings = [number for number, line in enumerate(lines[:index]) if _UDPPORT.match(line)]
         if first.port == port or not settings:
             break

@@ -148,7 +148,8 @@ def _store_arguments(
         elif argument.value == MASK or f"={MASK}" in argument.text:
             raise MaskedValueError
     moved = _select_moved(agent, arguments, {parameter.name for parameter in previous.params} if previous else ())
-    parameters, new_secrets = [], []
+    parameters = []
+    new_secrets = []
     for argument in (arguments[index] for index in moved):
         value = argument.value
         if argument.is_secret and not argument.from_file:

@@ -53,7 +53,8 @@ def set_data(text: str, path: KeyPath, data: YamlData) -> str:
 
 def add_item(text: str, path: KeyPath, item: YamlData) -> str:
     """Append an item to the list at `path`, unless it is there. A missing entry or a single value becomes a list."""
-    node, items = _find_node(text, path), list_items(text, path)
+    node = _find_node(text, path)
+    items = list_items(text, path)
     if format_data(item) in map(format_data, items):
         return text
     if not isinstance(node, yaml.SequenceNode) or not node.value:
@@ -89,7 +90,8 @@ def set_value(text: str, path: KeyPath, value: str) -> str:
     if root is None:
         return set_value(EMPTY_DOCUMENT + text, path, value)
     nodes = [root, *_walk_path(root, path)]
-    parent, remaining = nodes[-1], path[len(nodes) - 1 :]
+    parent = nodes[-1]
+    remaining = path[len(nodes) - 1 :]
     if not remaining and isinstance(parent, yaml.CollectionNode) and not parent.flow_style:
         key = next(key for key, child in nodes[-2].value if child is parent)
         return _replace_span(text, text.index(":", key.end_mark.index) + 1, _find_end(parent), value)

@@ -75,7 +75,8 @@ def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
         host: str | ParseFailure = (
             str(IPv6Address(text)) if values.is_ipv6(text) and "%" not in text else make_failure("ipv6-bad", value=text)
         )
-        colon, port = rest[:1], rest[1:]
+        colon = rest[:1]
+        port = rest[1:]
         if rest and colon != ":":
             return make_failure("lvs-host", value=word)
     elif word.count(":") > 1:
@@ -316,7 +317,8 @@ class _LdirectordParser:
     def _report_failure(self, line: ConfigLine, option: str, failure: ParseFailure) -> None:
         code, args = failure.code, dict(failure.args)
         if "at" in args and "option" not in args:  # a stray character follows a number that is the whole value
-            code, number = "number-trailing", args.pop("suggestion")
+            code = "number-trailing"
+            number = args.pop("suggestion")
             args |= {"column": str(line.raw.find("=") + 2 + int(args.pop("at"))), "line": f"{option}={number}"}
         self.report.error(line.number, code, **{"option": option, **args})
 
@@ -401,7 +403,8 @@ class _LdirectordParser:
 
         Such a check would mark all of the service's real servers as down.
         """
-        service, line = options["service"], section.line_by_option.get("service", section.line)
+        service = options["service"]
+        line = section.line_by_option.get("service", section.line)
         if service in UNSUPPORTED_SERVICES:
             self.report.error(line, UNSUPPORTED_SERVICES[service])
         required, has_request = (

@@ -26,7 +26,8 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[Accepte
         fields = parse_mapping(node, report, f"risk {risk}", ACCEPTANCE_KEYS, ())
         reason, by, date = (_parse_text(fields.get(key)) for key in ("reason", "by", "date"))
         if reason:
-            nodes, groups = _parse_names(fields.get("nodes")), _parse_names(fields.get("groups"))
+            nodes = _parse_names(fields.get("nodes"))
+            groups = _parse_names(fields.get("groups"))
             accepted.append(AcceptedRisk(risk[:MAX_TEXT_CHARS], reason, nodes, groups, by, date))
         elif isinstance(node, yaml.MappingNode):
             report.error(get_line(node), "no-value", option="reason", example="reason: test cluster")

@@ -84,7 +84,8 @@ class _AuthkeysParser:
         if self.signing_id is not None:
             self.report.warning(line, "repeated", option="auth", other=self.auth_line)
         unchanged = self.signing_id == int(words[0])
-        self.signing_id, self.auth_line = int(words[0]), line
+        self.signing_id = int(words[0])
+        self.auth_line = line
         if self.signing_id in self.keys and not unchanged:  # heartbeat cannot find a key that precedes `auth`
             self.report.error(line, "auth-after-key", id=self.signing_id, key=self.line_by_key[self.signing_id])
 

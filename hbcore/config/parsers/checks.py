@@ -114,9 +114,11 @@ def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> Chec
     for key, value in entries.items():
         parsed: str | int | ParseFailure | None
         if key == "run":
-            field, parsed = "target", parse_command(value, report)
+            field = "target"
+            parsed = parse_command(value, report)
         elif key == "user" and kinds[0] is CheckKind.RUN:
-            field, parsed = key, parse_user(value, report)
+            field = key
+            parsed = parse_user(value, report)
         else:
             field, parsed = _parse_setting(kinds[0], key, get_text(value))
         if isinstance(parsed, ParseFailure):

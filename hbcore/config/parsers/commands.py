@@ -22,7 +22,8 @@ _SHELL_TOKEN = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|([|&;<>`]+|\$[({]|\$
 
 def parse_command(node: yaml.Node, report: ProblemReport) -> str | None:
     """Return the command, or None if an error was reported. Warn about unquoted shell syntax."""
-    command, line = "" if is_null(node) else get_text(node), get_line(node)
+    command = "" if is_null(node) else get_text(node)
+    line = get_line(node)
     if not command or len(command) > MAX_COMMAND_CHARS or not command.replace("\t", " ").isprintable():
         report.error(line, "run-no-command", limit=MAX_COMMAND_CHARS)
         return None

@@ -73,7 +73,8 @@ def apply_constraints(
 
 def _find_reachable(name: str, graph: ConstraintGraph, kinds: Sequence[str]) -> set[str]:
     """Return the groups that are reachable from `name` through constraints of these kinds, including itself."""
-    reached, pending = set[str](), [name]
+    reached = set[str]()
+    pending = [name]
     while pending:
         current = pending.pop()
         if current not in reached:

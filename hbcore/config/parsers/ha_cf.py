@@ -148,7 +148,8 @@ class _HaCfParser:
     def parse_line(self, line: ConfigLine) -> None:
         directive = line.words[0]
         if assignment := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
-            name, rest = assignment[1].lower(), assignment[2].strip()
+            name = assignment[1].lower()
+            rest = assignment[2].strip()
             if name in ha_cf_directives.KNOWN - ha_cf_directives.REJECTED.keys():
                 self.report.error(line.number, "equals-sign", option=name, suggestion=f"{name} {rest or 'VALUE'}")
                 return

@@ -297,7 +297,8 @@ def _parse_mcast_ipv6(word: str) -> str | ParseFailure:
         group = IPv6Address(word)
     except ValueError:
         return values.make_failure("mcast6-group", value=word)
-    flags, scope = group.packed[1] >> 4, group.packed[1] & 15
+    flags = group.packed[1] >> 4
+    scope = group.packed[1] & 15
     if group.packed[0] != 0xFF or flags > 1 or not any(group.packed[2:]):
         return values.make_failure("mcast6-group", value=word)
     if scope not in MCAST6_SCOPES:

@@ -95,7 +95,8 @@ def apply_params(resource: Resource, parameters: Sequence[Parameter], report: Pr
         return resource
     if positions := get_positional_names(resource):
         return _apply_by_position(resource, parameters, positions, report)
-    args, secrets = list(resource.args), list(resource.secrets)
+    args = list(resource.args)
+    secrets = list(resource.secrets)
     for parameter in parameters:
         if any(arg.startswith(f"{parameter.name}=") for arg in args):
             report.error(parameter.line, "param-duplicate", name=parameter.name, resource=resource.name)

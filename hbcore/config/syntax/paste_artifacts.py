@@ -94,7 +94,8 @@ def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple
     while index < len(raw):
         if quoted and raw[index] == '"' and (end := raw.find('"', index + 1) + 1):
             pieces.append(raw[index:end])
-            seen_word, index = True, end
+            seen_word = True
+            index = end
             continue
         if raw[index] == "#" and (inline_comments or not seen_word or raw[index - 1] in BLANKS):
             pieces.append(raw[index:])

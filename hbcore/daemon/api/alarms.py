@@ -65,7 +65,8 @@ def expand_peer_alarms(
     state: EngineState, local: list[Alarm], inputs: StatusInputs, now_ns: int
 ) -> dict[str, list[Alarm]]:
     """Return the alarms that the peers report in their heartbeats, by node."""
-    local_flags, now_s = alarm_summary.summarize(local), time.time()
+    local_flags = alarm_summary.summarize(local)
+    now_s = time.time()
     reported = {
         name: [
             replace(alarm, since=inputs.peer_alarm_since.get((alarm.code, name), now_s))
@@ -196,7 +197,8 @@ def _add_ping_alarms(state: EngineState, now_ns: int, alarm: RaiseAlarm) -> None
 
 
 def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
-    contact, unrelated = peer.state(now_ns), find_unrelated_links(state, peer, inputs.own_links)
+    contact = peer.state(now_ns)
+    unrelated = find_unrelated_links(state, peer, inputs.own_links)
     causes = {
         name: cause
         for name, cause in inputs.link_causes.items()
@@ -206,7 +208,8 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
     # link may have been silent before.
     severity: AlarmSeverity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
-        since, reason = peer.links[name].heard_ns, coded(code, **args)
+        since = peer.links[name].heard_ns
+        reason = coded(code, **args)
         alarm("alarm-no-heartbeat", name, since, severity, node=peer.name, link=name, reason=reason)
     if peer.fence_attempt.error and contact is PeerState.LOST and not state.is_known_off(peer):
         code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
@@ -372,7 +375,8 @@ def _add_replication_alarms(
     if replicas.list_unread_resources(state, group, inputs.replicas):
         return
     if reason := explain_missing_replica(state, group, inputs, now_ns):
-        display_name, text = group.definition.display_name, reason.coded
+        display_name = group.definition.display_name
+        text = reason.coded
         if reason.code in ("why-replica-stale", "why-replica-unverified"):
             text = coded("drbd-or-promote", reason=text, group=display_name, node=get_argument(text, "replica_node"))
         alarm("alarm-drbd-no-eligible-node", group.name, group=display_name, reason=text)
@@ -389,7 +393,8 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Rais
         alarm("alarm-resource-check", name, group=display_name, **args)
     if not group.definition.checks or not state.is_enabled(name):
         return
-    live, serving = health.list_live_nodes(state, group, now_ns), state.running_node(name, now_ns)
+    live = health.list_live_nodes(state, group, now_ns)
+    serving = state.running_node(name, now_ns)
     results = {node: health.node_health(state, group, node) for node in live}
     failing = [node for node in live if results[node] is CheckHealth.FAILING]
     standbys = [node for node in failing if node != serving and not state.is_standby(node)]

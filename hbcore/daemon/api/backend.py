@@ -224,7 +224,8 @@ class DaemonBackend:
 
         With `is_failback_new`, a group counts even if it has no node to fail back to at present.
         """
-        state, now_ns = self._engine.state, clock.now_ns()
+        state = self._engine.state
+        now_ns = clock.now_ns()
         live = state.live_peers(now_ns)
         holders = set()
         for name, group in state.groups.items():
@@ -261,7 +262,8 @@ class DaemonBackend:
         command = self._to_command(action)
         if isinstance(command, Message):
             return None, replace(self._make_empty_plan(action), refusal=command)
-        state, now_ns = self._engine.state, clock.now_ns()
+        state = self._engine.state
+        now_ns = clock.now_ns()
         plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
         plan = planner.revise_cleanup(plan, peer_failures)
         if (repetition := find_repetition(state, plan, now_ns)) is not None:
@@ -314,7 +316,8 @@ class DaemonBackend:
 
     async def _wait_until_settled(self, ticket: int, deadline: float) -> SettleResult:
         while True:
-            result, remaining_s = self._get_result(ticket), deadline - time.monotonic()
+            result = self._get_result(ticket)
+            remaining_s = deadline - time.monotonic()
             if result.done or remaining_s <= 0:
                 return result
             await asyncio.sleep(min(remaining_s, POLL_INTERVAL_S * max(1.0, self._waiters / FULL_RATE_WAITERS)))

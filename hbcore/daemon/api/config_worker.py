@@ -92,7 +92,8 @@ class ConfigWorkerClient:
         self._request_load = request_load
         self._answer_secrets = answer_secrets
         # A request may take minutes and calls the other methods on every node, so it must not occupy their slots.
-        self._slots, self._request_slots = asyncio.Semaphore(MAX_WORKERS), asyncio.Semaphore(MAX_WORKERS)
+        self._slots = asyncio.Semaphore(MAX_WORKERS)
+        self._request_slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
         self._helpers = ForkClient(python_argv("hbcore.admin.fork_server"))
         self._environment = {

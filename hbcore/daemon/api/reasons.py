@@ -62,7 +62,8 @@ def find_maintained_holder(state: EngineState, group: Group, now_ns: int) -> str
 
 def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple[str, dict[str, str]]:
     """Return the message code and arguments for a group in maintenance."""
-    stage, holder = get_maintenance_stage(state, group, now_ns), find_maintained_holder(state, group, now_ns)
+    stage = get_maintenance_stage(state, group, now_ns)
+    holder = find_maintained_holder(state, group, now_ns)
     args = {"group": group.definition.display_name, "node": holder}
     instances = maintenance.find_instances(state, group, now_ns)
     if holder in state.peers and state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.LEFT):

@@ -144,7 +144,8 @@ def _find_problems(
     state: EngineState, group: Group, replica: Replica, details: ReplicaDetails, now_ns: int
 ) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield the code and further arguments of each alarm about one replica."""
-    local, peer = details.state, replication.find_peer(state, group).name
+    local = details.state
+    peer = replication.find_peer(state, group).name
     if local.suspended or replica.is_handler_waiting:
         code = "alarm-drbd-suspended" if local.suspended else "alarm-drbd-promotion-waits"
         yield code, {"reason": coded(_explain_wait(state, group, replica, now_ns), peer=peer)}

@@ -395,7 +395,8 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
 
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     """True if, by configuration, the group does not fail over automatically when its owner is lost."""
-    config, owner = state.config, owner or state.preferred_node(group)
+    config = state.config
+    owner = owner or state.preferred_node(group)
     return (
         group.definition.takeover_delay_ns == MANUAL_TAKEOVER
         or (group.exclusive and config.fence_method(owner) == "manual")

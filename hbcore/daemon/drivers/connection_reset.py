@@ -71,13 +71,11 @@ class ConnectionResetter:
             is_silenced: Returns whether the nftables guard blocks an address because it has no valid lease.
         """
         self._vips = frozenset(vips)
-        self._started_ips, self._send, self._log, self._find_present, self._is_silenced = (
-            started_ips,
-            send,
-            log,
-            find_present,
-            is_silenced,
-        )
+        self._started_ips = started_ips
+        self._send = send
+        self._log = log
+        self._find_present = find_present
+        self._is_silenced = is_silenced
         self._tracker = FlowTracker()
         self._local_ips: set[str] = set()  # added or seen started here, and not removed since
         self._leaving: set[str] = set()
@@ -115,7 +113,8 @@ class ConnectionResetter:
 
     async def _poll(self) -> float:
         """Send the connection list to the peer if that is due. Return the seconds until the next poll."""
-        leaving, self._leaving = self._leaving, set()
+        leaving = self._leaving
+        self._leaving = set()
         active = self._started_ips() & self._vips
         self._local_ips |= active
         ips = active | leaving
@@ -195,7 +194,8 @@ class ConnectionResetter:
             task.cancel()
 
     async def _reset(self, device: str, ip: str) -> None:
-        started, logged = 0.0, False
+        started = 0.0
+        logged = False
         for delay_s in TICKLE_SCHEDULE_S:
             await asyncio.sleep(max(0.0, started + delay_s - _now_s()) if started else 0.0)
             if not await self._wait_for_gate(device, ip):

@@ -73,8 +73,12 @@ class DrbdDriver:
             spawn: Starts a background task.
             log: Writes to the event log.
         """
-        self._state, self._marker_dir, self._pid_dir = state, marker_dir, pid_dir
-        self._step, self._spawn, self._log = step, spawn, log
+        self._state = state
+        self._marker_dir = marker_dir
+        self._pid_dir = pid_dir
+        self._step = step
+        self._spawn = spawn
+        self._log = log
         self._monitors: dict[str, ReplicaMonitor] = {}
         self._replicas: dict[str, Replica] = {}  # the engine's latest object for each resource that is watched
         self._hung: dict[str, HungOperation] = {}  # commands that survived SIGKILL, by resource
@@ -285,7 +289,8 @@ class DrbdDriver:
         DRBD calls it only when it gives up a connection, which includes one that it is still waiting for. Unlike
         `drbdadm resume-io`, this leaves it to the kernel to discard an answer that a new connection has made obsolete.
         """
-        monitor, was_missing = self._get_monitor(name), False
+        monitor = self._get_monitor(name)
+        was_missing = False
         while (found := replication.find_replica(self._state, name)) is not None and found[1].reported.suspended:
             is_missing = replication.lacks_handler(self._state, name)
             if is_missing and was_missing:

@@ -72,7 +72,8 @@ class Fencer:
         self, devices: tuple[FenceDevice, ...], step: FenceEventSink, spawn: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
         self.results = dict.fromkeys(devices, FenceResult())
-        self._step, self._spawn = step, spawn
+        self._step = step
+        self._spawn = spawn
         self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds

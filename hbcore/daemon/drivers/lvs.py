@@ -48,7 +48,8 @@ class DirectorSupervisor:
         environment: Mapping[str, str],
         log: LogCallback,
     ) -> None:
-        self._socket_dir, self._log = socket_dir, log
+        self._socket_dir = socket_dir
+        self._log = log
         self._sockets: dict[Path, Path] = {}
         self._polled: dict[Path, tuple[float, LvsDirector]] = {}  # by file, with the monotonic time
         self._paths = build_agent_paths(config_dir)
@@ -64,7 +65,8 @@ class DirectorSupervisor:
 
     def set_definitions(self, definitions: Iterable[GroupDef]) -> None:
         """Have one process run for each load balancer of these definitions, and end all others."""
-        previous, self._files = self._files, {}
+        previous = self._files
+        self._files = {}
         for resource in (resource for group in definitions if group.is_director for resource in group.resources):
             agent = None if resource.address else find_agent(resource, self._paths)
             if isinstance(agent, ResolvedAgent) and agent.kind is AgentClass.DIRECTOR:

@@ -44,7 +44,8 @@ class NetworkDriver:
             on_observed: Called when other hosts send ARP or NDP packets about the groups' addresses.
             log: Writes to the event log.
         """
-        config, groups = engine.state.config, engine.state.groups.values()
+        config = engine.state.config
+        groups = engine.state.groups.values()
         self._netlink = NetlinkClient()
         self._vips: list[Address] = []
         self.assignment = AddressAssignment(engine)

@@ -44,7 +44,9 @@ class ScsiKeyMonitor:
             on_fenced: Called with the disk from which the key was removed, just before the reboot.
         """
         self._node = node
-        self._state_file, self._on_change, self._on_fenced = state_file, on_change, on_fenced
+        self._state_file = state_file
+        self._on_change = on_change
+        self._on_fenced = on_fenced
         self._first_poll: asyncio.Task[None] | None = None
         self._device_changed = asyncio.Event()
         self._configured = self._find_device(devices)

@@ -102,7 +102,10 @@ class CheckSupervisor:
             step: Called with `CheckChanged` events.
             log: Writes to the event log.
         """
-        self._state, self._pid_dir, self._step, self._log = state, pid_dir, step, log
+        self._state = state
+        self._pid_dir = pid_dir
+        self._step = step
+        self._log = log
         self._setup = CheckerSetup(dict(environment), str(pid_dir))
         self._ids = itertools.count(1)
         self._records: dict[int, CheckRecord] = {}  # by ID, in the order of the configuration
@@ -150,7 +153,8 @@ class CheckSupervisor:
         """Keep the checker running until canceled. If it exits repeatedly for one reason, that is logged only once."""
         self._pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.sync()
-        exits, last_reason = 0, ""
+        exits = 0
+        last_reason = ""
         while True:
             await asyncio.to_thread(orphans.kill_all, self._pid_dir)
             started_s = self._clock_s
@@ -159,12 +163,14 @@ class CheckSupervisor:
             except (OSError, ValueError) as error:  # msgspec.DecodeError is a ValueError
                 reason = str(error)
             if self._clock_s - started_s > STABLE_UPTIME_S:
-                exits, last_reason = 0, ""
+                exits = 0
+                last_reason = ""
             if reason != last_reason:
                 self._log("checker-exited", {"reason": reason}, "error")
             self._expire(list(self._records.values()), coded("check-no-checker"))
             await asyncio.sleep(RESTART_DELAYS_S[min(exits, len(RESTART_DELAYS_S) - 1)])
-            exits, last_reason = exits + 1, reason
+            exits = exits + 1
+            last_reason = reason
 
     async def _run_checker(self) -> str:
         """Run the checker until it exits or hangs, and return the reason.

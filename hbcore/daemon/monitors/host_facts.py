@@ -66,7 +66,8 @@ def gather(
         lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
         held_groups: See `ConfigFollower.held_groups`.
     """
-    groups, placements = [], []
+    groups = []
+    placements = []
     local_ips: dict[str, tuple[str, ...]] = {}
     gateway = functools.cache(vip.find_default_gateway)  # one lookup per interface, however many groups use it
     for group in definitions:

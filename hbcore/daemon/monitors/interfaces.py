@@ -67,8 +67,13 @@ class InterfaceMonitor:
         self.missing_devices: dict[str, tuple[str, ...]] = {}
         self._config_dir = config_dir
         self._assignment = assignment
-        self._engine, self._addresses, self._arp = engine, addresses, arp
-        self._step, self._send, self._log, self._is_disk_locked = step, send, log, is_disk_locked
+        self._engine = engine
+        self._addresses = addresses
+        self._arp = arp
+        self._step = step
+        self._send = send
+        self._log = log
+        self._is_disk_locked = is_disk_locked
         self._get_held_groups = get_held_groups
         self._bindings: tuple[protocol.AddressBinding, ...] = ()
         self._host: InterfaceTable | None = None  # as of the last refresh
@@ -129,7 +134,8 @@ class InterfaceMonitor:
 
     def _update_missing_devices(self, missing: dict[str, tuple[str, ...]], host: InterfaceTable) -> None:
         """Log once when a configured interface is missing, and once when it appears."""
-        previous, self.missing_devices = self.missing_devices, missing
+        previous = self.missing_devices
+        self.missing_devices = missing
         for device in sorted(set(missing) - set(previous)):
             args = (("device", device), ("uses", abbreviate_names(missing[device])))
             self._log(LogEvent("interface-missing", args, "warning", "link", device))

@@ -49,7 +49,8 @@ class LinkDiagnoser(Struct):
 
         A link is omitted if no cause is found.
         """
-        now, timing = clock.now_ns(), state.config.timing
+        now = clock.now_ns()
+        timing = state.config.timing
         peer_states = [
             {
                 name: link.state(now, timing, state.lease)

@@ -66,7 +66,8 @@ class PeerLinkMonitor:
     def poll(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
         """Yield a log event for each change since the last call. Call this about once a second."""
         peer = self._peer
-        silent, in_contact = find_silent_links(peer, unrelated, now_ns), peer.state(now_ns) in IN_CONTACT_STATES
+        silent = find_silent_links(peer, unrelated, now_ns)
+        in_contact = peer.state(now_ns) in IN_CONTACT_STATES
         remaining = format_remaining_links(peer, unrelated, silent)
         for name in silent:
             if name not in self._silent:

@@ -49,14 +49,18 @@ class ReplicaMonitor:
         """
         self.name = name
         self.details: ReplicaDetails | None = None
-        self._marker, self._report = marker, report
+        self._marker = marker
+        self._report = report
         self._split_brain = marker.exists()
         self._marker_writer = ThreadPoolExecutor(1)  # a hung disk must not delay a reading
         self._reading = ReplicaDetails()  # without what is known from the configuration
-        self._protected, self._config_error = False, ""
+        self._protected = False
+        self._config_error = ""
         self._config_problems: tuple[str, ...] | None = None  # None until the configuration has been examined
-        self._state_lock, self._config_lock = asyncio.Lock(), asyncio.Lock()
-        self._state_due, self._config_due = asyncio.Event(), asyncio.Event()
+        self._state_lock = asyncio.Lock()
+        self._config_lock = asyncio.Lock()
+        self._state_due = asyncio.Event()
+        self._config_due = asyncio.Event()
         self._last_started = self._last_finished = 0  # serial numbers of readings
         self._changes, self._changes_read = 1, 0  # the number of notifications, and how many the reading includes
         self._followed = False
@@ -75,7 +79,9 @@ class ReplicaMonitor:
     def set_followed(self, followed: bool) -> None:
         """Record whether `record_change` is called for every change from now on."""
         if followed != self._followed:
-            self._followed, self._has_gap, self._notified_connected = followed, True, False
+            self._followed = followed
+            self._has_gap = True
+            self._notified_connected = False
             self.invalidate()
 
     def record_change(self, change: StateChange) -> None:
@@ -126,14 +132,16 @@ class ReplicaMonitor:
         if self._config_problems is None:  # otherwise the resource would briefly appear to be unprotected
             await self.examine_config(only_once=True)
         self._last_started += 1
-        changes, previous = self._changes, self._reading
+        changes = self._changes
+        previous = self._reading
         try:
             reading = await read_state(self.name)
             await self._update_split_brain(reading)
             self._reading = replace(reading, state=replace(reading.state, split_brain=self._split_brain))
         except DrbdError as error:
             self._reading = ReplicaDetails(error=self.describe_error(error))
-        self._last_finished, self._changes_read = self._last_started, changes
+        self._last_finished = self._last_started
+        self._changes_read = changes
         if self.details is not None and self._reading.state.connected != previous.state.connected:
             self._config_due.set()
         if self._needs_polling and self._followed and not previous.error and previous.resync_percent is None:
@@ -158,7 +166,8 @@ class ReplicaMonitor:
         return missed
 
     def _publish(self, missed: Sequence[ReplicaState] = ()) -> ReplicaDetails:
-        reading, problems = self._reading, self._config_problems or ()
+        reading = self._reading
+        problems = self._config_problems or ()
         error = reading.error or self._config_error
         is_promotable = not reading.state.primary and reading.state.disk in (DiskState.UP_TO_DATE, DiskState.CONSISTENT)
         if error and (reading.error or is_promotable or reading.is_down):
@@ -210,7 +219,8 @@ class ReplicaMonitor:
             self._config_due.clear()
             report = await examine_resource(self.name)
             problems = tuple(coded(problem.code, **problem.arguments) for problem in report.problems)
-            self._protected, self._config_problems = report.protected, problems
+            self._protected = report.protected
+            self._config_problems = problems
             self._config_error = "" if report.readable else problems[0]
         if self.details is not None:
             self._publish()

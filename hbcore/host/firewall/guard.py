@@ -232,7 +232,8 @@ class Guard:
             would be infinite), or if one of its addresses is already blocked and `open_gate` is not set. Such a lease
             is left unchanged and does not affect the others.
         """
-        change, may_share = GuardUpdate(), False
+        change = GuardUpdate()
+        may_share = False
 
         def build_transaction(attempt: int) -> Transaction:
             nonlocal change, may_share

@@ -91,7 +91,8 @@ def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elem
     ms = min(timeouts, default=0)
     if ms < 1 or max(timeouts) > ms + MAX_SPREAD_MS or any(update.open_gate for update in leases.values()):
         return None
-    addresses, empty = tuple(leases), frozenset[bytes]()
+    addresses = tuple(leases)
+    empty = frozenset[bytes]()
     elements = _get_renewal_elements(addresses)
     if (
         len(addresses) == 1

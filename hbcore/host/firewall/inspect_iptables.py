@@ -57,13 +57,15 @@ def parse_ruleset(family: str, text: str) -> Iterator[NftJson]:
     chains: set[str] = set()
     for line in text.splitlines():
         if line.startswith("*"):
-            table, chains = line[1:].strip(), set()
+            table = line[1:].strip()
+            chains = set()
         if table not in _FILTERING_TABLES:
             continue
         location = {"family": family, "table": f"{'ip6' if family == 'ip6' else 'ip'}tables{LEGACY_MARKER}{table}"}
         tokens = _split_line(line)
         if line.startswith(":") and len(tokens) > 1:
-            name, policy = tokens[0][1:], tokens[1]
+            name = tokens[0][1:]
+            policy = tokens[1]
             base = {"type": "filter", "hook": name.lower(), "policy": policy.lower()} if name in _HOOKS else {}
             chains.add(name)  # a table's chains are listed before its rules
             yield {"chain": location | {"name": name} | base}
@@ -82,7 +84,8 @@ def _split_line(line: str) -> list[str]:
 
 def _parse_expressions(tokens: list[str], family: str, chains: set[str]) -> Iterator[NftJson]:
     """Yield a rule's conditions in order, then its target. The target's own options come last and are ignored."""
-    remaining, operator = list(reversed(tokens)), "=="
+    remaining = list(reversed(tokens))
+    operator = "=="
     while remaining:
         option, values = remaining.pop(), []
         while remaining and remaining[-1] != "!" and not remaining[-1].startswith("-"):

@@ -123,7 +123,9 @@ def _evaluate_chain(
         matches = [_evaluate_match(expression["match"], packet) for expression in rule if "match" in expression]
         if False in matches:
             continue
-        verdict, certain, understood = "", True, None not in matches
+        verdict = ""
+        certain = True
+        understood = None not in matches
         for expression in rule:
             kind = next(iter(expression), "")
             if kind in _VERDICT_STATEMENTS:
@@ -162,7 +164,9 @@ def _evaluate_verdict(
 
 def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | None:
     """Return whether a match expression applies to the packet, or None if that is unknown."""
-    left, right, operator = match.get("left", {}), match.get("right"), match.get("op")
+    left = match.get("left", {})
+    right = match.get("right")
+    operator = match.get("op")
     value = _get_packet_field(left, packet) if isinstance(left, dict) else None
     if value == OTHER_PROTOCOL:
         return False

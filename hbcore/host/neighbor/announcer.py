@@ -41,7 +41,8 @@ class FrameRateLimiter:
         """Count `frames` as sent if the limit allows it. Otherwise return False; retry after BURST_INTERVAL_S."""
         now_ns = clock.now_ns()
         if now_ns - self._burst_started_ns >= BURST_INTERVAL_S * 1e9:
-            self._burst_started_ns, self._remaining = now_ns, MAX_BURST_FRAMES
+            self._burst_started_ns = now_ns
+            self._remaining = MAX_BURST_FRAMES
         if self._remaining < frames:
             return False
         self._remaining -= frames
@@ -96,7 +97,10 @@ class InterfaceAnnouncer:
     def __init__(
         self, device: str, send: Callable[[str, int], bool], filter_present: PresenceCheck, is_silenced: SilenceCheck
     ) -> None:
-        self._device, self._send, self._filter_present, self._is_silenced = device, send, filter_present, is_silenced
+        self._device = device
+        self._send = send
+        self._filter_present = filter_present
+        self._is_silenced = is_silenced
         self._schedules: dict[str, AnnouncementSchedule] = {}
         self._task: asyncio.Task[None] | None = None
 
@@ -153,7 +157,8 @@ class InterfaceAnnouncer:
             if ip not in present:
                 self._schedules.pop(ip, None)
             elif ip in self._schedules:
-                self._schedules[ip].verified_until_ns, self._schedules[ip].gate_opening = verified_until_ns, False
+                self._schedules[ip].verified_until_ns = verified_until_ns
+                self._schedules[ip].gate_opening = False
 
     def _send_due(self) -> bool:
         """Announce the addresses that are due and verified. Return False if one has to be tried again."""

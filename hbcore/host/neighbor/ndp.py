@@ -55,7 +55,8 @@ def parse_frame(frame: bytes) -> NeighborPacket | None:
 
     A packet with a hop limit other than 255, a wrong checksum or a malformed option also yields None.
     """
-    ip_offset, nd_offset = _ETHERNET.size, _ETHERNET.size + _IP.size
+    ip_offset = _ETHERNET.size
+    nd_offset = _ETHERNET.size + _IP.size
     if len(frame) < nd_offset + _ND.size:
         return None
     _, frame_mac, ethertype = _ETHERNET.unpack_from(frame)
@@ -123,7 +124,8 @@ def _compute_checksum(source: bytes, destination: bytes, body: bytes) -> int:
 
 def _find_option(body: bytes, kind: int) -> bytes | None:
     """Return the 6-byte value of an option, b"" if it is missing, or None if the options are malformed."""
-    offset, value = _ND.size, b""
+    offset = _ND.size
+    value = b""
     while offset < len(body):
         if offset + 8 > len(body) or not body[offset + 1]:
             return None

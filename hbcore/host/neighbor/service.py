@@ -250,7 +250,8 @@ class NeighborService:
     def _queue_observation(self, observation: AddressObserved) -> None:
         started_ns, reported = self._rate_windows.get(observation.device, (0, set()))
         if observation.at_ns - started_ns >= RATE_WINDOW_NS:
-            started_ns, reported = observation.at_ns, set()
+            started_ns = observation.at_ns
+            reported = set()
             self._rate_windows[observation.device] = (started_ns, reported)
         key = (observation.mac, observation.ip, observation.kind)
         if key in reported:
@@ -264,5 +265,7 @@ class NeighborService:
             self._flush_timer = asyncio.get_running_loop().call_later(COALESCE_S, self._flush_observations)
 
     def _flush_observations(self) -> None:
-        observations, self._observations, self._flush_timer = self._observations, [], None
+        observations = self._observations
+        self._observations = []
+        self._flush_timer = None
         self._on_observed(observations)

@@ -159,7 +159,8 @@ def plan_changes(old: RealServerSetup, new: RealServerSetup, table: InterfaceTab
 
     A sysctl that has been changed externally since `old` was applied is not restored.
     """
-    loopback_ips, current = _list_loopback_ips(table), _read_arp_sysctls()
+    loopback_ips = _list_loopback_ips(table)
+    current = _read_arp_sysctls()
     dropped = {key: pair for key, pair in old.sysctls.items() if key not in new.sysctls}
     contents = {SCRIPT_PATH: new.script if new.addresses else ""}
     if not new.addresses:

@@ -116,9 +116,11 @@ def _dump_sockets(family: int, program: bytes) -> Iterator[tuple[bytes, Flow]]:
 def _parse_socket(payload: bytes) -> tuple[bytes, Flow]:
     family, _, _, _, port, client_port, address, client = _DIAG_MESSAGE.unpack_from(payload)
     if family == socket.AF_INET:
-        address, client = address[:4], client[:4]
+        address = address[:4]
+        client = client[:4]
     elif address.startswith(_IPV4_MAPPED_PREFIX):
-        address, client = address[12:], client[12:]
+        address = address[12:]
+        client = client[12:]
     return address, Flow(int.from_bytes(port, "big"), client, int.from_bytes(client_port, "big"))
 
 

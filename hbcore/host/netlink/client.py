@@ -104,7 +104,8 @@ class AddAddressRequest(Struct, frozen=True):
     replace: bool = False
 
     def to_request(self) -> rtnetlink.RtnlRequest:
-        placement, ipv6 = self.placement, is_ipv6(self.placement.ip)
+        placement = self.placement
+        ipv6 = is_ipv6(self.placement.ip)
         lifetime_s = _INFINITE_LIFETIME if self.lifetime_s is None else self.lifetime_s
         flags = _NODAD if ipv6 else 0
         if ipv6 and placement.has_base_in_subnet:
@@ -295,7 +296,10 @@ def _filter_out_events(sock: socket.socket, kind: int, port_id: int) -> None:
     reading the resulting notifications would take 10 ms each time.
     """
     # Opcodes from linux/filter.h. BPF loads big-endian values, while netlink uses host byte order.
-    load_half, load_word, jeq, ret = 0x28, 0x20, 0x15, 0x06
+    load_half = 0x28
+    load_word = 0x20
+    jeq = 0x15
+    ret = 0x06
     program = (
         (load_half, 0, 0, 4),
         (jeq, 0, 2, socket.htons(kind)),  # nlmsg_type

@@ -199,7 +199,8 @@ class IpvsClient:
 
     def _send_daemon_command(self, command: int, state: int, options: list[tuple[str, object]]) -> None:
         message = _SyncDaemonMessage()
-        message["cmd"], message["version"] = command, GENL_VERSION
+        message["cmd"] = command
+        message["version"] = GENL_VERSION
         attributes = [("IPVS_DAEMON_ATTR_" + name, value) for name, value in (("STATE", state), *options)]
         message["attrs"] = [("IPVS_CMD_ATTR_DAEMON", {"attrs": attributes})]
         with _translate_errors():
@@ -228,7 +229,8 @@ class IpvsClient:
             yield service, self._read_entry(service, options)
 
     def _read_entry(self, service: IpvsServiceKey, options: IpvsServiceOptions) -> IpvsEntry:
-        servers, connections = dict[IpvsServerKey, IpvsServerOptions](), dict[IpvsServerKey, int]()
+        servers = dict[IpvsServerKey, IpvsServerOptions]()
+        connections = dict[IpvsServerKey, int]()
         for message in self._socket.dest("dump", service=_build_service(service, None)):
             attributes = dict(message.get_attr("IPVS_CMD_ATTR_DEST")["attrs"])
             server = IpvsServerKey(attributes["IPVS_DEST_ATTR_ADDR"], attributes["IPVS_DEST_ATTR_PORT"])

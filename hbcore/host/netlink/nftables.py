@@ -171,7 +171,9 @@ def _pack_raw_typeof(key_bytes: int) -> bytes:
         data = struct.pack("=I", value) if isinstance(value, int) else value
         return bytes((kind, len(data))) + data
 
-    big_endian, payload_expression, transport_header = 2, 7, 3
+    big_endian = 2
+    payload_expression = 7
+    transport_header = 3
     # protocol and field (none), base, offset, length
     raw_payload = (
         pack_item(0, 0)

@@ -39,7 +39,8 @@ class AsyncWriter:
     """
 
     def __init__(self, write: Callable[[bytes], None], format_dropped: DropNoticeFormatter) -> None:
-        self._write, self._format_dropped = write, format_dropped
+        self._write = write
+        self._format_dropped = format_dropped
         self._lines: deque[bytes] = deque()
         self._queued_bytes = self._dropped = 0
         self._busy = False
@@ -73,7 +74,8 @@ class AsyncWriter:
 
     def _queue_drop_notice(self) -> None:
         if self._dropped:
-            count, self._dropped = self._dropped, 0
+            count = self._dropped
+            self._dropped = 0
             self._append(self._format_dropped(count))
 
     def _run(self) -> None:

@@ -61,7 +61,8 @@ def probe_scheduling() -> str:
 
     The test omits SCHED_RESET_ON_FORK, because an unprivileged user may not clear it again (sched(7)).
     """
-    policy, param = os.sched_getscheduler(0), os.sched_getparam(0)
+    policy = os.sched_getscheduler(0)
+    param = os.sched_getparam(0)
     try:
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
     except OSError:

@@ -33,8 +33,11 @@ class OutputCollector(asyncio.SubprocessProtocol):
     def __init__(self, max_stdout: int, max_stderr: int) -> None:
         self.stdout, self.stderr = bytearray(), bytearray()
         self.overflowed = False
-        self._max_stdout, self._max_stderr = max_stdout, max_stderr
-        self.exited, self.closed, self.finished = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._max_stdout = max_stdout
+        self._max_stderr = max_stderr
+        self.exited = asyncio.Event()
+        self.closed = asyncio.Event()
+        self.finished = asyncio.Event()
 
     def pipe_data_received(self, fd: int, data: bytes) -> None:
         if fd == 2:
@@ -101,7 +104,8 @@ async def run_process(
     cancelled = True
     try:
         await _wait_for_event(output.finished, timeout_s)
-        returncode, cancelled = transport.get_returncode(), False
+        returncode = transport.get_returncode()
+        cancelled = False
     finally:
         if not (cancelled and kill == "group-on-timeout"):
             if kill == "group" or transport.get_returncode() is None:

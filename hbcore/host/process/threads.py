@@ -12,7 +12,8 @@ def start_pool(count: int, name: str) -> ThreadPoolExecutor:
     Raises:
         RuntimeError: A thread could not be started.
     """
-    pool, barrier = ThreadPoolExecutor(count, name), Barrier(count + 1)
+    pool = ThreadPoolExecutor(count, name)
+    barrier = Barrier(count + 1)
     for _ in range(count):
         pool.submit(barrier.wait)
     barrier.wait()

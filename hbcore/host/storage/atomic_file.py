@@ -271,7 +271,8 @@ def _write_reserved(path: Path, data: bytes) -> None:
     becomes the next spare. Both are padded with spaces to leave room for growth. Copy-on-write file systems allocate
     blocks even for an overwrite, so a write still needs free space there.
     """
-    spare, previous = _get_spare_path(path), path.with_name(f".{path.name}.old")
+    spare = _get_spare_path(path)
+    previous = path.with_name(f".{path.name}.old")
     size = min(-(-(2 * len(data) + 1024) // BLOCK_BYTES) * BLOCK_BYTES, MAX_BYTES)
     with _lock_directory(path.parent) as dir_fd:
         previous.unlink(missing_ok=True)  # left by a crash

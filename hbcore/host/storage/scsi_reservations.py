@@ -80,7 +80,8 @@ def read_keys(device: str) -> RegisteredKeys:
 def _send_read_keys(fd: int, device: str) -> bytes | None:
     """Send one READ KEYS command and return the response, or None if the disk rejected it."""
     data = ctypes.create_string_buffer(4096)
-    command, sense = ctypes.create_string_buffer(READ_KEYS, len(READ_KEYS)), ctypes.create_string_buffer(32)
+    command = ctypes.create_string_buffer(READ_KEYS, len(READ_KEYS))
+    sense = ctypes.create_string_buffer(32)
     header = _SgIoHeader(
         interface=ord("S"),
         direction=FROM_DEVICE,

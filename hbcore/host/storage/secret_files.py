@@ -78,7 +78,8 @@ class SecretResolver:
     """
 
     def __init__(self, config_dir: Path, copy_dir: Path | None = None) -> None:
-        self._config_dir, self._copy_dir = config_dir, copy_dir
+        self._config_dir = config_dir
+        self._copy_dir = copy_dir
         self._last_values: dict[str, str] = {}
 
     def restore(self, paths: Iterable[str]) -> None:

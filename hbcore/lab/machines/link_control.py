@@ -19,7 +19,9 @@ class LinkControl:
         from pyroute2.netlink import rtnl
         from pyroute2.netlink.rtnl import ifinfmsg
 
-        self._netlink, self._rtnl, self._ifinfmsg = netlink, rtnl, ifinfmsg
+        self._netlink = netlink
+        self._rtnl = rtnl
+        self._ifinfmsg = ifinfmsg
 
     def set_link(self, name: str, up: bool) -> None:
         """Set the administrative state of an interface."""

@@ -101,4 +101,5 @@ class LabSwitch:
         new_cuts = frozenset(cuts)
         if (new_cuts, impairment) != (self.cuts, self.impairment):
             run_command(["nft", "-f", "-"], build_ruleset(new_cuts, self._heartbeat_port, impairment))
-            self.cuts, self.impairment = new_cuts, impairment
+            self.cuts = new_cuts
+            self.impairment = impairment

@@ -133,7 +133,9 @@ def read_sightings(path: Path, address: str, offset_s: float) -> list[OwnerSight
     last_requests: dict[bytes, int] = {}  # requester's MAC -> number of its latest request
     sightings = []
     for t, frame in _iter_packets(path.read_bytes()[:MAX_PCAP_BYTES]):
-        destination, mac, ethertype = frame[:6], frame[6:12], frame[12:14]
+        destination = frame[:6]
+        mac = frame[6:12]
+        ethertype = frame[12:14]
         packet = codec.parse_frame(frame)
         if packet is None:
             if ethertype + (frame[22:38] if ethertype == IPV6 else frame[26:30]) == source:

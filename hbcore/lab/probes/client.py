@@ -129,7 +129,8 @@ class LabClient:
     def take_snapshot(self) -> ServiceSnapshot:
         now = min(self.echo.reported_until, self.page.reported_until)
         since = now - RECENT_S
-        nodes, rates = [], []
+        nodes = []
+        rates = []
         for history in (self.echo, self.page):
             replies = history.count_replies_by_node(since, now)
             nodes.append(max(replies, key=lambda n: replies[n], default=None))
@@ -181,7 +182,8 @@ class LabClient:
     def build_report(self, since: float, until: float) -> dict[str, object]:
         """Return the measurements for an interval, as the REPORT described in `hbcore.lab.protocol`."""
         sightings = self._get_sightings(since, until)
-        echo, page = self.echo.count_probes(since, until), self.page.count_probes(since, until)
+        echo = self.echo.count_probes(since, until)
+        page = self.page.count_probes(since, until)
         return {
             "since": since,
             "until": until,

@@ -76,7 +76,9 @@ class ProbeCounter(Struct):
                 self._gaps.append(gap)
             elif self._longest is None or gap.seconds > self._longest.seconds:
                 self._longest = gap
-        self.last_reply_at, self.last_node, self._stall_s = now, node, 0.0
+        self.last_reply_at = now
+        self.last_node = node
+        self._stall_s = 0.0
 
     def take_slice(self, now: float) -> dict[str, Any]:
         """End the current reporting interval (slice), and return its statistics as a message for `ProbeHistory.add`.
@@ -94,7 +96,9 @@ class ProbeCounter(Struct):
             "last": self.last_reply_at,
             "gaps": [(g.start, g.end, g.before, g.after, g.stall_s) for g in sorted(gaps, key=lambda g: g.start)],
         }
-        self._gaps, self._longest, self._nodes = [], None, {}
+        self._gaps = []
+        self._longest = None
+        self._nodes = {}
         return message
 
 

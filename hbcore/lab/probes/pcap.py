@@ -35,7 +35,8 @@ def matches_filter(frame: bytes, address: bytes, port: bytes) -> bool:
         return frame[22:38] == address or frame[20:21] == bytes([socket.IPPROTO_ICMPV6])
     if frame[12:14] != IPV4 or len(frame) < 34:
         return False
-    protocol, transport_offset = frame[23], 14 + 4 * (frame[14] & 15)
+    protocol = frame[23]
+    transport_offset = 14 + 4 * (frame[14] & 15)
     return (
         frame[26:30] == address
         or protocol == socket.IPPROTO_ICMP

@@ -104,7 +104,9 @@ def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes,
     start = _HEADER.size + DIGEST_BYTES[key.method]
     if len(data) != start + length:
         return RejectReason.TRUNCATED if len(data) < start + length else RejectReason.OVERSIZED
-    header, digest, payload = data[: _HEADER.size], data[_HEADER.size : start], data[start:]
+    header = data[: _HEADER.size]
+    digest = data[_HEADER.size : start]
+    payload = data[start:]
     if not hmac.compare_digest(digest, compute_digest(key, header + payload)):
         return RejectReason.BAD_SIGNATURE
     return payload if sender_cluster == cluster else RejectReason.FOREIGN_CLUSTER

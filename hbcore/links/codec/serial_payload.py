@@ -71,7 +71,8 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
 
     With `extended`, the frame also has the service interfaces and, if it fits, one override.
     """
-    header, report = heartbeat.header, heartbeat.report
+    header = heartbeat.header
+    report = heartbeat.report
     assert header.node < 32 and key.id < 16, "heartbeat field out of range"
     echo = header.echoes[0] if header.echoes else _NO_ECHO
     head = bytes([VERSION << 4 | key.id])
@@ -228,7 +229,8 @@ def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
     version_bits = reader.read_varint(U32)
     digests = reader.read_bytes(fields.count_digest_bytes(version_bits))
     config_version, proposal = fields.decode_config_version(version_bits, digests)
-    groups, ages_ms = [], []
+    groups = []
+    ages_ms = []
     for _ in range(reader.read_varint(MAX_GROUPS)):
         group, digest, bits = _GROUP.unpack(reader.read_bytes(_GROUP.size))
         age_ms, flags = divmod(reader.read_varint(_MAX_AGE_AND_FLAGS), 1 << _AGE_FLAG_BITS)

@@ -74,13 +74,15 @@ def _paginate(flows: FlowsByAddress, page_bytes: int) -> Iterator[tuple[tuple[by
     free_bytes = page_bytes
     for ip, clients in flows:
         address = inet_pton(AF_INET6 if ":" in ip else AF_INET, ip)
-        record, overhead = _RECORD[len(address)], len(address) + _ADDRESS_OVERHEAD_BYTES
+        record = _RECORD[len(address)]
+        overhead = len(address) + _ADDRESS_OVERHEAD_BYTES
         start = 0
         while start == 0 or start < len(clients):  # an address without connections is listed too
             capacity = (free_bytes - overhead) // record.size
             if capacity < 1:
                 yield tuple(page)
-                page, free_bytes = [], page_bytes
+                page = []
+                free_bytes = page_bytes
                 continue
             chunk = clients[start : start + capacity]
             page.append((address, b"".join(record.pack(*flow) for flow in chunk)))

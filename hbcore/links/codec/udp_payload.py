@@ -97,7 +97,8 @@ def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
 
     The caller sends the first that fits into a datagram.
     """
-    header, ages = heartbeat.header, heartbeat.ping_ages_ms
+    header = heartbeat.header
+    ages = heartbeat.ping_ages_ms
     assert len(ages) == len(heartbeat.report.groups) <= MAX_GROUPS and 0 < header.nonce <= U64, (
         "heartbeat field out of range"
     )

@@ -113,7 +113,8 @@ def find_overrides(cib: Element, parent: Element, name: str, tag: str = META) ->
 
     They are the element's conditional and shared sets, and the sets of the resources within it.
     """
-    own, shared = _list_sets(parent, tag), {item.get("id"): item for item in cib.iter(tag)}
+    own = _list_sets(parent, tag)
+    shared = {item.get("id"): item for item in cib.iter(tag)}
     others = [shared.get(item.get("id-ref", item.get("id")), item) for item in parent.iter(tag) if item not in own]
     return [item.get("id", "") for item in others if any(pair.get("name") == name for pair in item.iter("nvpair"))]
 

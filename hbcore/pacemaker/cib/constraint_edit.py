@@ -229,7 +229,8 @@ def remove_references(cib: Element, name: str) -> None:
             if _remove_children(tag, "id", name) and tag.find("obj_ref") is None:
                 tags.remove(tag)
                 remove_references(cib, tag.get("id", ""))
-    section, shrunk = _find_section(cib), set[Element]()
+    section = _find_section(cib)
+    shrunk = set[Element]()
     for constraint in section:
         for resource_set in constraint.findall("resource_set"):
             if not _remove_children(resource_set, "id", name):
@@ -318,7 +319,8 @@ def _parse_simple(element: Element, clones: Mapping[str, Element]) -> Constraint
     group, other, role, other_role = (extra.pop(name, "") for name in _SIMPLE_ATTRS[element.tag])
     score: float | None
     if element.tag == "rsc_order":
-        kind, score = "starts-after", _ORDER_SCORES.get(extra.pop("kind", "Mandatory"))
+        kind = "starts-after"
+        score = _ORDER_SCORES.get(extra.pop("kind", "Mandatory"))
         actions = role or other_role or "start", other_role or "start"  # then-action defaults to first-action
         role, other_role = (_ROLES_BY_ACTION.get(action, "") for action in actions)
     else:
@@ -333,7 +335,8 @@ def _parse_simple(element: Element, clones: Mapping[str, Element]) -> Constraint
 
 
 def _validate(cib: Element, constraint: Constraint) -> None:
-    kind, clones = constraint.kind, roles.map_clones(cib)
+    kind = constraint.kind
+    clones = roles.map_clones(cib)
     if constraint.group == constraint.other and kind in RELATIONS:
         raise ControlError("constraint-self-reference", kind=kind, group=constraint.group)
     for name, role in ((constraint.group, constraint.role), (constraint.other, constraint.other_role)):
@@ -349,7 +352,8 @@ def _validate(cib: Element, constraint: Constraint) -> None:
 
 def _write(cib: Element, constraint: Constraint) -> None:
     """Write a simple constraint over the element with its ID, or to a new element if it has none."""
-    kind, both_roles = constraint.kind, (constraint.role, constraint.other_role)
+    kind = constraint.kind
+    both_roles = (constraint.role, constraint.other_role)
     if kind == "starts-after":
         tag = "rsc_order"
     else:

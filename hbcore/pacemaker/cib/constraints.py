@@ -95,7 +95,8 @@ def _map_aliases(cib: Element) -> dict[str, list[str]]:
 def _apply_rule(
     base: LocationConstraint, rule: Element, nodes: Mapping[str, Mapping[str, str]], at: float
 ) -> Iterator[LocationConstraint]:
-    date, score_attribute = rule.find("date_expression"), rule.get("score-attribute")
+    date = rule.find("date_expression")
+    score_attribute = rule.get("score-attribute")
     tested = {expression.get("attribute") for expression in rule.iter("expression")}
     for node, attributes in nodes.items():
         if rules.is_match(rule, attributes, at):
@@ -116,7 +117,8 @@ def match_names(pattern: str, names: Iterable[str]) -> list[str]:
 
     The pattern is a POSIX extended regular expression (regcomp(3)). Python interprets the common ones in the same way.
     """
-    is_inverted, expression = pattern.startswith("!"), pattern.removeprefix("!")
+    is_inverted = pattern.startswith("!")
+    expression = pattern.removeprefix("!")
     try:
         return [name for name in names if bool(re.search(expression, name)) != is_inverted] if pattern else []
     except re.error:

@@ -158,7 +158,8 @@ def update_member(cib: Element, member: str, parameters: Mapping[str, str], poli
     Raises:
         ControlError: The primitive uses a template or shared attributes, or the policy does not fit it.
     """
-    primitive, clone = find_primitive(cib, member), roles.map_clones(cib).get(member)
+    primitive = find_primitive(cib, member)
+    clone = roles.map_clones(cib).get(member)
     is_promotable = clone is not None and roles.get_clone_mode(clone) == "promotable"
     if not is_promotable and any(policy.get(key) for key in policies.PROMOTION_KEYS):
         raise ControlError("pcmk-not-promotable", name=member)
@@ -183,7 +184,8 @@ def prepare_promotion(cib: Element, primitive: Element, get_timeouts: TimeoutLoo
     It gets operations for its roles. If its agent takes notifications, which replication agents such as DRBD's require,
     they are enabled unless the clone has that setting.
     """
-    timeouts, clone = get_timeouts(primitives.from_element(primitive)), roles.map_clones(cib)[primitive.get("id", "")]
+    timeouts = get_timeouts(primitives.from_element(primitive))
+    clone = roles.map_clones(cib)[primitive.get("id", "")]
     with ids.ensure_unique(cib):
         policies.add_role_operations(cib, primitive, timeouts)
         if "notify" in timeouts and "notify" not in attributes.read_values(clone):
@@ -192,7 +194,8 @@ def prepare_promotion(cib: Element, primitive: Element, get_timeouts: TimeoutLoo
 
 def delete(cib: Element, name: str) -> None:
     """Delete a group, and all references to it and its members."""
-    item, section = find_element(cib, name), cib.find(RESOURCES_PATH)
+    item = find_element(cib, name)
+    section = cib.find(RESOURCES_PATH)
     assert section is not None, "every CIB has a resources section"
     for element in item.iter():
         if element.tag in RESOURCE_TAGS:
@@ -274,7 +277,8 @@ def _describe_group(item: Element, usual_timeout: str | None) -> Iterator[str]:
 
 
 def _edit_content(cib: Element, item: Element, edits: CibMemberEdits, get_timeouts: TimeoutLookup) -> None:
-    name, group = item.get("id"), next(item.iter("group"), None)
+    name = item.get("id")
+    group = next(item.iter("group"), None)
     members = {primitive.get("id", ""): primitive for primitive in item.iter("primitive")}
     if len(set(edits.dropped)) == len(members) and not edits.added:
         raise ControlError("group-last-resource", group=name)
@@ -295,7 +299,9 @@ def _edit_members(
 
     A replaced resource keeps its position. One that is removed and added again unchanged is moved, and keeps its ID.
     """
-    name, slots, by_slot = group.get("id", ""), list(members), dict(members)
+    name = group.get("id", "")
+    slots = list(members)
+    by_slot = dict(members)
     dropped = {member: primitives.from_element(members[member]) for member in edits.dropped}
 
     def append_member(spec: PrimitiveSpec) -> Element:

@@ -68,7 +68,8 @@ def override_attribute(cib: Element, resource: str, name: str, value: str) -> No
 
 def _collect_shared_sets(cib: Element, element: Element, resources: Mapping[str, Element]) -> Element:
     """Return a detached element with the sets that a resource shares with others or inherits from its template."""
-    by_id, shared = {item.get("id"): item for item in cib.iter(attributes.META)}, Element("shared")
+    by_id = {item.get("id"): item for item in cib.iter(attributes.META)}
+    shared = Element("shared")
     for item in element.findall(attributes.META):
         if (reference := item.get("id-ref")) or _is_referenced(cib, item):
             shared.append(by_id.get(reference, item) if reference else item)

@@ -61,7 +61,8 @@ def set_promoted_monitor(cib: Element, primitive: Element, interval: str = "") -
 
     The default is one second longer than the other monitor's interval.
     """
-    base, op = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    base = _find_op(primitive, "monitor")
+    op = _find_promoted_monitor(primitive)
     settings = {"interval": DEFAULT_INTERVAL} if base is None else base.attrib
     if op is None:
         own = {"id": f"{primitive.get('id')}-monitor-promoted", "role": roles.format_role(cib, roles.PROMOTED)}
@@ -104,7 +105,8 @@ def require_distinct_intervals(primitive: Element) -> None:
 
 def read_policy(primitive: Element) -> dict[str, str]:
     """Return the values that `set_policy` can change and that the primitive sets, by key in hbcore.yaml."""
-    monitor, promoted = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    monitor = _find_op(primitive, "monitor")
+    promoted = _find_promoted_monitor(primitive)
     settings = {"enabled": "false"} if monitor is None else monitor.attrib
     meta = attributes.read_values(primitive)
     threshold = meta.get("migration-threshold", "")

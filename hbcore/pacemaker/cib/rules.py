@@ -38,7 +38,8 @@ def is_match(rule: Element, attributes: Mapping[str, str], at: float, depth: int
 
 
 def _test_attribute(expression: Element, attributes: Mapping[str, str]) -> bool:
-    operation, name = expression.get("operation", ""), expression.get("attribute", "")
+    operation = expression.get("operation", "")
+    name = expression.get("attribute", "")
     actual, expected = attributes.get(name), expression.get("value", "")
     if "%" in name or expression.get("value-source", "literal") != "literal":  # these depend on the resource
         return False

@@ -183,7 +183,8 @@ class SimDaemon:
         crash_index = _find_crash_index(machine.crash_point, effects)
         dispatch_effects(effects[:crash_index], self)
         if machine.crash_point is not None and crash_index < len(effects):
-            action, machine.crash_point = machine.crash_point.action, None
+            action = machine.crash_point.action
+            machine.crash_point = None
             machine.world.crash(machine, action)
             if not self.alive:
                 return
@@ -206,7 +207,8 @@ class SimDaemon:
 
     def _poll_wall_clock(self) -> None:
         """Report the wall clock, as hbcored does periodically, if that makes an override expire."""
-        state, now_ns = self.engine.state, self.machine.now
+        state = self.engine.state
+        now_ns = self.machine.now
         self._clock_due_ns = now_ns + CLOCK_POLL_NS
         if any(one.value and 0 < one.expires_s <= state.unix_s(now_ns) for one in state.overrides.all()):
             self.event_queue.appendleft(WallClockRead(now_ns + state.wall_offset_ns))
@@ -221,7 +223,8 @@ class SimDaemon:
 
     def _read_interfaces(self) -> InterfacesRead:
         machine = self.machine
-        device, pings = machine.world.network.service_interface, machine.config.pings
+        device = machine.world.network.service_interface
+        pings = machine.config.pings
         groups = tuple(
             GroupEnvironment(
                 group.name,
@@ -303,7 +306,8 @@ class SimDaemon:
 
     def persist(self, persist: PersistState) -> None:
         """Write the state atomically after the disk's latency. A power failure before then loses the write."""
-        machine, kernel = self.machine, self.machine.kernel
+        machine = self.machine
+        kernel = self.machine.kernel
         if machine.disk_full:
             self._schedule(machine.disk_latency_ns, partial(self.send_events, StatePersisted(persist.seq, "ENOSPC")))
             return
@@ -325,7 +329,8 @@ class SimDaemon:
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         """Run the same operation on several addresses, and report all results in one engine step."""
-        machine, kernel = self.machine, self.machine.kernel
+        machine = self.machine
+        kernel = self.machine.kernel
         if runs[0].operation == "status":
             present = {run.op: run.resource.name for run in runs if _resource_ip(run) in kernel.addresses}
             results = [
@@ -346,7 +351,10 @@ class SimDaemon:
 
     def _apply_address_operation(self, run: RunOperation, requested_ns: int) -> OperationFinished:
         """Add or remove an address, unless it is a start that has missed its deadline."""
-        machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _resource_ip(run)
+        machine = self.machine
+        kernel = self.machine.kernel
+        group = run.group
+        ip = _resource_ip(run)
         if run.operation == "stop":
             kernel.addresses.discard(ip)
             # Real gates belong to addresses, and pulse opens that of a replacement under the same lease.
@@ -368,7 +376,9 @@ class SimDaemon:
 
     def run_script(self, run: RunOperation, waited_ns: int = 0) -> None:
         """Run a script's operation. It hangs for as long as the service's DRBD volume does."""
-        machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
+        machine = self.machine
+        kernel = self.machine.kernel
+        key = (run.group, run.resource.name)
         agent = machine.agents.get(key) or AgentBehavior()
         key = machine.world.shared_services.get(run.resource.name, key)
         is_stop = run.operation == "stop"
@@ -455,7 +465,8 @@ class SimDaemon:
         )
 
     def _send_probe_requests(self, probe: SendProbe, macs_by_ip: dict[str, bytes]) -> None:
-        machine, world = self.machine, self.machine.world
+        machine = self.machine
+        world = self.machine.world
         for ip in probe.targets:
             self._broadcast_arp(ip, "probe")
         if world.network.foreign_ip in probe.targets and world.network.is_on_lan(machine.index):
@@ -476,7 +487,8 @@ class SimDaemon:
                     macs_by_ip[ip] = other.mac
 
     def _finish_probe(self, probe: SendProbe, started_ns: int, macs_by_ip: dict[str, bytes]) -> None:
-        machine, network = self.machine, self.machine.world.network
+        machine = self.machine
+        network = self.machine.world.network
         replies = tuple(ProbeReply(ip, macs_by_ip[ip], True) for ip in probe.targets if ip in macs_by_ip)
         if FOREIGN_HOST_KEY in macs_by_ip:
             replies = (*replies, ProbeReply(network.foreign_ip, FOREIGN_MAC, False))
@@ -486,7 +498,8 @@ class SimDaemon:
 
     def _broadcast_arp(self, ip: str, kind: str) -> None:
         """Report an ARP packet for a cluster address to the daemons of all machines that receive the broadcast."""
-        machine, network = self.machine, self.machine.world.network
+        machine = self.machine
+        network = self.machine.world.network
         for other in machine.peers:
             if ip in machine.world.group_of and network.can_deliver_broadcast(machine.index, other.index):
                 other.send_event(AddressObserved(network.service_interface, ip, machine.mac, kind, other.now))

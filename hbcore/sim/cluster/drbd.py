@@ -56,7 +56,8 @@ class SimReplica:
     """
 
     def __init__(self, volume: SimVolume, machine: SimMachine) -> None:
-        self.volume, self.machine = volume, machine
+        self.volume = volume
+        self.machine = machine
         self.protected = True
         self.writes = self.connection = 0
         self.generations: tuple[int, ...] = ()
@@ -209,13 +210,15 @@ class SimReplica:
         retry()
 
     def _become_primary(self) -> None:
-        self.primary, self.suspended = True, False
+        self.primary = True
+        self.suspended = False
         if self.connected:
             self.peer.peer_primary = True
         else:
             self.disk = DiskState.UP_TO_DATE
             self._begin_generation()
-        machine, volume = self.machine, self.volume
+        machine = self.machine
+        volume = self.volume
         machine.kernel.services.add(volume.service_key)
         machine.world.checker.count("DRBD promotions" if self.connected else "DRBD promotions without the peer")
         machine.world.checker.check_single_owner(machine, volume.group)
@@ -247,7 +250,9 @@ class SimVolume:
     """
 
     def __init__(self, world: SimWorld, group: GroupDef, resource: Resource, seed: int) -> None:
-        self.world, self.name, self.group = world, resource.drbd_resource, group.name
+        self.world = world
+        self.name = resource.drbd_resource
+        self.group = group.name
         self.service_key = (group.name, resource.name)
         later = group.resources[group.resources.index(resource) + 1 :]
         self.users = {(group.name, user.name) for user in later if user.address is None and not user.drbd_resource}
@@ -326,7 +331,9 @@ class SimVolume:
         self._resync_ticks = int(self.rng.uniform(1, 12))
         connection = self.next_number()
         for replica in self.replicas:
-            replica.connected, replica.connection, replica.suspended = True, connection, False
+            replica.connected = True
+            replica.connection = connection
+            replica.suspended = False
         self._exchange_states()
 
     def _replicate(self) -> None:

@@ -34,13 +34,15 @@ class SimDrbdDriver:
 
     def __init__(self, daemon: SimDaemon) -> None:
         self.reported: dict[str, ReplicaState] = {}
-        self._daemon, self._machine = daemon, daemon.machine
+        self._daemon = daemon
+        self._machine = daemon.machine
         self._asked_ns: dict[str, int] = {}  # by the token of a handler
         self._pending: dict[int, RunOperation] = {}  # the operations without a result
 
     def poll(self, replica: SimReplica) -> None:
         """Report a changed state, and pass on the requests of waiting handlers and the answers to them."""
-        machine, name = self._machine, replica.volume.name
+        machine = self._machine
+        name = replica.volume.name
         if not machine.awake or machine.daemon_hung:
             return
         self._report(replica)
@@ -63,7 +65,8 @@ class SimDrbdDriver:
         return any((run.operation, run.resource.drbd_resource) == ("start", name) for run in self._pending.values())
 
     def _report(self, replica: SimReplica, *events: Event) -> None:
-        name, state = replica.volume.name, replica.state
+        name = replica.volume.name
+        state = replica.state
         if self.reported.get(name) != state:
             self.reported[name] = state
             events = (ReplicaChanged(name, state), *events)

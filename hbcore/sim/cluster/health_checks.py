@@ -37,7 +37,9 @@ class SimHealthChecks:
     def __init__(
         self, machine: SimMachine, schedule: Callable[[int, Callable[[], None]], None], send: Callable[[Event], None]
     ) -> None:
-        self._machine, self._schedule, self._send = machine, schedule, send
+        self._machine = machine
+        self._schedule = schedule
+        self._send = send
         self._runs: dict[_CheckKey, _CheckRun] = {}
 
     def update(self, engine: Engine) -> None:
@@ -48,7 +50,8 @@ class SimHealthChecks:
             for group in engine.state.groups.values()
             for entry, check in group.iter_checked_resources()
         ]
-        previous, self._runs = self._runs, {key: self._runs.get(key) or _CheckRun() for key in keys}
+        previous = self._runs
+        self._runs = {key: self._runs.get(key) or _CheckRun() for key in keys}
         for key, run in self._runs.items():
             if key not in previous:
                 self._schedule(FIRST_RESULT_NS // (self._machine.index + 1), partial(self._run, key, run))
@@ -56,7 +59,8 @@ class SimHealthChecks:
     def _run(self, key: _CheckKey, run: _CheckRun) -> None:
         if self._runs.get(key) is not run:
             return
-        check, machine = key.definition, self._machine
+        check = key.definition
+        machine = self._machine
         self._schedule(check.interval_ns, partial(self._run, key, run))
         passing = None if machine.checker_down else check.name not in machine.failing_checks
         run.streak = 0 if passing is run.passing else run.streak + 1
@@ -64,5 +68,6 @@ class SimHealthChecks:
         if passing is None or (run.passing is None and (passing or not key.resource)):
             needed = 1  # the first result decides, except that a resource may need time to come up
         if run.streak >= needed:
-            run.passing, run.streak = passing, 0
+            run.passing = passing
+            run.streak = 0
             self._send(CheckChanged(key.group, check.name, passing, key.resource, started_ns=key.started_ns))

@@ -43,7 +43,8 @@ class SimKernel(Struct):
     watchdog_fed_ns: int = 0  # when the watchdog was last fed; 0 if it is not armed
 
     def power_off(self) -> None:
-        self.guard_installed, self.watchdog_fed_ns = False, 0
+        self.guard_installed = False
+        self.watchdog_fed_ns = 0
         for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services, self.records):
             collection.clear()
         self.closed_services.clear()

@@ -74,16 +74,22 @@ class SimMachine:
     def __init__(
         self, world: SimWorld, index: int, config: ClusterConfig, *, ppm: float = 0.0, offset_ns: int = 0
     ) -> None:
-        self.world, self.index, self.config = world, index, config
+        self.world = world
+        self.index = index
+        self.config = config
         self.name = sorted(world.config.nodes)[index]
-        self.mac, self.base_ip = bytes((2, 0, 0, 0, 0, index + 1)), f"base-{index}"
+        self.mac = bytes((2, 0, 0, 0, 0, index + 1))
+        self.base_ip = f"base-{index}"
         self.kernel = SimKernel()
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
         self.failing_checks: set[str] = set()
-        self.checker_down, self.can_boot = False, True
+        self.checker_down = False
+        self.can_boot = True
         self.replicas: dict[str, SimReplica] = {}
-        self.disk_latency_ns, self.disk_full, self.disk_idle_at_ns = MS, False, 0
+        self.disk_latency_ns = MS
+        self.disk_full = False
+        self.disk_idle_at_ns = 0
         self.powered = self.paused = self.frozen = self.daemon_hung = self.pulse_suspended = self.restart_pending = (
             False
         )
@@ -98,7 +104,9 @@ class SimMachine:
         self.clean_exit: bool | None = None  # whether hbcored shut down cleanly; None until it has shut down
         self.daemon_starts = 0
         self._daemon_starting = False
-        self._ppm, self._offset_ns, self._paused_ns = ppm, offset_ns, 0
+        self._ppm = ppm
+        self._offset_ns = offset_ns
+        self._paused_ns = 0
         self._frozen_ns = self.thawed_ns = 0
         self._boot_id = self._hbcored_id = self._daemon_id = self._generation = self._nonce_count = 0
         self._restart_throttle = RestartThrottle()
@@ -153,7 +161,9 @@ class SimMachine:
             return
         for replica in self.replicas.values():
             replica.up()
-        self.powered, self.paused, self.frozen = True, False, False
+        self.powered = True
+        self.paused = False
+        self.frozen = False
         self._boot_id += 1
         self.start_hbcored()
 
@@ -201,7 +211,8 @@ class SimMachine:
         Returns:
             The code of the refusal, or "" if the restart has begun.
         """
-        pulse, engine = self.pulse, self.engine
+        pulse = self.pulse
+        engine = self.engine
         if pulse is None or engine is None or not self.awake or self.daemon_hung or self.pulse_suspended:
             return "no-daemon"
         if any(group.lifecycle.busy or group.hooks.op for group in engine.state.groups.values()):
@@ -244,9 +255,11 @@ class SimMachine:
 
     def kill_pulse(self) -> None:
         """Kill pulse. The daemon re-executes itself as the new pulse, which starts a new daemon."""
-        has_daemon, hung = self.daemon is not None or self._daemon_starting, self.daemon_hung
+        has_daemon = self.daemon is not None or self._daemon_starting
+        hung = self.daemon_hung
         self.kill_hbcored()
-        self.daemon_hung, self.restart_pending = hung, True
+        self.daemon_hung = hung
+        self.restart_pending = True
         if has_daemon:
             self.schedule_in_process(
                 PULSE_EXEC_NS, partial(self.start_hbcored, resumed=True), is_blocked=lambda: self.daemon_hung
@@ -366,7 +379,8 @@ class SimMachine:
 
         Return None unless both processes are running and idle, because pending operations cannot be copied.
         """
-        pulse, engine = self.pulse, self.engine
+        pulse = self.pulse
+        engine = self.engine
         if (
             pulse is None
             or engine is None
@@ -389,13 +403,11 @@ class SimMachine:
         """Revert to a snapshot and continue from it. The monotonic clock returns to that moment too."""
         self.power_off()
         self.kernel, core, engine = deepcopy((snapshot.kernel, snapshot.pulse_core, snapshot.engine))
-        self.config, self.powered, self.frozen, self.leaving, self.clean_exit = (
-            snapshot.config,
-            True,
-            False,
-            False,
-            None,
-        )
+        self.config = snapshot.config
+        self.powered = True
+        self.frozen = False
+        self.leaving = False
+        self.clean_exit = None
         self._offset_ns -= self.now - snapshot.taken_ns
         self._restart_throttle, self._daemon_died_ns, self._generation = RestartThrottle(), 0, core.incarnation_key[1]
         self.pulse = SimPulse(self, nonce=core.nonce, generation=self._generation)
@@ -472,7 +484,8 @@ class SimMachine:
         self._delivering = True
         try:
             while self.awake and self.daemon is not None:
-                daemon, pulse = self.daemon, self.pulse
+                daemon = self.daemon
+                pulse = self.pulse
                 if daemon.pulse_messages and not self.pulse_suspended:
                     message = daemon.pulse_messages.popleft()
                     if pulse is not None and pulse.interrupted is None:
@@ -537,7 +550,8 @@ class SimMachine:
 
         The callback is postponed while the machine is paused, hbcored is frozen, or `is_blocked` returns True.
         """
-        boot_id, hbcored_id = self._boot_id, self._hbcored_id
+        boot_id = self._boot_id
+        hbcored_id = self._hbcored_id
 
         def fire() -> None:
             if (self._boot_id, self._hbcored_id) != (boot_id, hbcored_id):

@@ -65,7 +65,8 @@ class SimPulse:
 
     def __init__(self, machine: SimMachine, *, nonce: int, generation: int) -> None:
         self.machine = machine
-        config, kernel = machine.config, machine.kernel
+        config = machine.config
+        kernel = machine.kernel
         self.started_ns = machine.now
         self.core = PulseCore(
             node_index=sorted(config.nodes).index(machine.name),
@@ -161,7 +162,8 @@ class SimPulse:
     def resume(self) -> None:
         """Continue after a stop: finish any interrupted renewals, then read the queues and check the timers."""
         if self.interrupted is not None:
-            interrupted, self.interrupted = self.interrupted, None
+            interrupted = self.interrupted
+            self.interrupted = None
             self._finish_renewals(interrupted.renewals, interrupted.steps)
             self.execute_effects(interrupted.remaining_effects)
         if self.alive:
@@ -220,7 +222,8 @@ class SimPulse:
         if not steps or not self.renewal_pause_ns:
             self._finish_renewals(generator, steps)
             return True
-        pause_ns, self.renewal_pause_ns = self.renewal_pause_ns, 0
+        pause_ns = self.renewal_pause_ns
+        self.renewal_pause_ns = 0
         self.interrupted = InterruptedRenewal(generator, steps, remaining_effects)
         machine.freeze()
         machine.world.schedule(pause_ns, lambda: machine.thaw() if machine.frozen and self.alive else None)
@@ -228,7 +231,8 @@ class SimPulse:
 
     def _run_renewal_steps(self, generator: RenewalGenerator, steps: RenewalSteps) -> RenewalSteps:
         """Execute one round of renewal steps in the kernel. Return the next round, or {} when the renewals are done."""
-        machine, kernel = self.machine, self.machine.kernel
+        machine = self.machine
+        kernel = self.machine.kernel
         results: RenewalResults = {}
         for renewal, step in steps.items():
             match step:

@@ -152,9 +152,11 @@ class SimWorld:
         for machine in self.machines:
             if machine.powered and not machine.paused and not machine.frozen:
                 if (pulse := machine.pulse) is not None and pulse.due_ns < due_ns and not machine.pulse_suspended:
-                    due_ns, process = pulse.due_ns, pulse
+                    due_ns = pulse.due_ns
+                    process = pulse
                 if (daemon := machine.daemon) is not None and daemon.due_ns < due_ns and not machine.daemon_hung:
-                    due_ns, process = daemon.due_ns, daemon
+                    due_ns = daemon.due_ns
+                    process = daemon
         if heap and heap[0][0] <= due_ns:
             if heap[0][0] <= end_ns:
                 self.now, _, callback = heapq.heappop(heap)
@@ -188,7 +190,8 @@ class SimWorld:
             target.pulse.receive_heartbeat(link, heartbeat)
 
     def _draw_delay_ns(self) -> int:
-        extra_ns, jitter_ms = self.extra_delay_ns, self.noises[0].jitter_ms
+        extra_ns = self.extra_delay_ns
+        jitter_ms = self.noises[0].jitter_ms
         if not jitter_ms and not extra_ns:
             return WIRE_LATENCY_NS
         sample = self._heartbeat_rng.random()

@@ -165,7 +165,8 @@ class InvariantChecker:
         """
         world = self.world
         self._end_overlaps()
-        network, now = world.network, world.now
+        network = world.network
+        now = world.now
         powered = [machine for machine in world.machines if machine.powered]
         # A delay of a deadtime or more is equivalent to a cut.
         too_slow = world.extra_delay_ns >= world.machines[0].lease.deadtime_ns and not network.can_exchange_arp(0, 1)
@@ -379,7 +380,8 @@ class InvariantChecker:
     def check_memory_bounds(self) -> None:
         """Check S7: no collection in pulse or the engine has exceeded its limit."""
         for machine in self.world.machines:
-            core, engine = machine.pulse_core, machine.engine
+            core = machine.pulse_core
+            engine = machine.engine
             if core is not None and (
                 len(core._send_times) > MAX_SEND_TIMES
                 or any(len(session.incarnations) > MAX_INCARNATIONS for session in core.peers.values())

@@ -27,7 +27,8 @@ class HookChecker:
         self._last: dict[str, RunHook] = {}  # by group, the latest command that ran to its end
 
     def check_start(self, state: EngineState, run: RunHook) -> Iterator[tuple[str, str]]:
-        event, last = run.hook.event, self._last.get(run.group)
+        event = run.hook.event
+        last = self._last.get(run.group)
         if state.is_witness:
             yield run.group, "ran a hook on a witness"
         if any(other.group == run.group for other in self.running.values()):

@@ -21,7 +21,9 @@ STOPPING_PHASES = (GroupPhase.STOPPING, GroupPhase.BLOCKED)
 
 def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
     """True if the machine is healthy and may run the group, and its peer certainly cannot serve clients."""
-    network, peer, engine = world.network, machine.peer, machine.engine
+    network = world.network
+    peer = machine.peer
+    engine = machine.engine
     if (
         engine is None
         or not machine.awake

@@ -51,7 +51,8 @@ class OrderingChecker:
             match effect:
                 case PersistState(_, stored):
                     for stored_group in stored.groups:
-                        key, ownership = (machine.index, stored_group.name), (stored_group.assigned, stored_group.epoch)
+                        key = (machine.index, stored_group.name)
+                        ownership = (stored_group.assigned, stored_group.epoch)
                         if key not in self._requested_writes or self._requested_writes[key][0] != ownership:
                             self._requested_writes[key] = ownership, machine.now
                 case RunOperation(operation="start", group=name):
@@ -72,7 +73,8 @@ class OrderingChecker:
         self, machine: SimMachine, engine: Engine, wire_id: int, ownership: OwnershipState, epoch: int
     ) -> None:
         name = next(group.name for group in engine.state.groups.values() if group.wire_id == wire_id)
-        key, reported = (machine.index, name), (ownership is OwnershipState.RELEASED, epoch)
+        key = (machine.index, name)
+        reported = (ownership is OwnershipState.RELEASED, epoch)
         if self._reported.get(key) == reported:
             return
         self._reported[key] = reported
@@ -142,7 +144,8 @@ class OrderingChecker:
 
     def on_guard_flushed(self, machine: SimMachine) -> None:
         """Schedule a check that pulse reinstalls the flushed nftables guard within `GUARD_REBUILD_LIMIT_NS` (G)."""
-        world, pulse = machine.world, machine.pulse
+        world = machine.world
+        pulse = machine.pulse
         has_gated_lease = pulse is not None and any(lease.spec.gated for lease in pulse.core.leases.by_group.values())
         if not has_gated_lease or not machine.awake or not machine.kernel.supports_guard:
             return
@@ -158,7 +161,8 @@ class OrderingChecker:
 
     def check_serving(self, machine: SimMachine) -> None:
         """Check L1: a group that the machine reports as running is really active."""
-        world, engine = machine.world, machine.engine
+        world = machine.world
+        engine = machine.engine
         for group in engine.state.groups.values() if engine is not None else ():
             key = (machine.index, group.name)
             running = group.phase is GroupPhase.RUNNING and machine.awake and not machine.daemon_hung
