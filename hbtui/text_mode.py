@@ -69,8 +69,8 @@ def run(targets: Sequence[str], as_json: bool) -> int:
     """Print the status and return the exit status: 0 ok, 1 warning, 2 critical or no daemon, 3 unknown."""
     try:
         status, incidents, events = asyncio.run(_fetch_status(targets))
-    except ControlError:
-        return EXIT_CODES["critical"]
+    except ControlError as error:
+        return EXIT_CODES["unknown" if error.code == "bad-response" else "critical"]
     if as_json:
         document = msgspec.json.encode({**msgspec.to_builtins(status), "incidents": incidents})
         text = msgspec.json.format(document, indent=2).decode()

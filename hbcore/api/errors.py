@@ -33,7 +33,7 @@ def make_message(code: str, **args: object) -> Message:
 
 
 class ControlError(Exception):
-    """An API failure or refusal, with a stable `code` for programs and a message for users.
+    """An API failure or refusal, with a `code` for programs and a message for users.
 
     The message is made from `code` and `args`, unless `text` is given. That must be sanitized already, and is
     translated if it is a `CodedText`.

@@ -47,8 +47,8 @@ _settings_options = combine_decorators(
     option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
     option("--resource-check", metavar="RESOURCE KEY=VALUE", nargs=2, multiple=True, help="help-group-resource-check"),
     option("--check", metavar="NAME KEY=VALUE", nargs=2, multiple=True, help="help-group-set-check"),
-    option("--clone", type=click.Choice(("yes", "promotable", "no")), help="help-group-clone"),
-    option("--meta", metavar="NAME=VALUE", multiple=True, help="help-meta"),
+    option("--clone", type=click.Choice(("yes", "promotable", "no")), pacemaker_only=True, help="help-group-clone"),
+    option("--meta", metavar="NAME=VALUE", multiple=True, pacemaker_only=True, help="help-meta"),
 )
 
 
