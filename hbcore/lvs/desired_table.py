@@ -77,9 +77,9 @@ def resolve_virtual(virtual: VirtualServiceConfig, addresses: AddressesByHost) -
 def _resolve_endpoint(endpoint: LvsEndpoint, addresses: AddressesByHost, ipv6: bool) -> LvsEndpoint | None:
     """Resolve an endpoint, preferring the address family given by `ipv6`. Return None if it is unknown."""
     ips = sorted(addresses.get(endpoint.host, ()), key=lambda ip: (":" in ip) is not ipv6)
-    return (
-        LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host) if ips else None
-    )
+    if not ips:
+        return None
+    return LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host)
 
 
 def format_service(service: IpvsServiceKey) -> str:
@@ -144,11 +144,9 @@ def select_servers(
         healthy: The checks whose servers are up.
         maintenance: The servers that are listed in the maintenance directory.
     """
-    up, down, drained = (
-        dict[IpvsServerKey, IpvsServerOptions](),
-        dict[IpvsServerKey, IpvsServerOptions](),
-        dict[IpvsServerKey, IpvsServerOptions](),
-    )
+    up = dict[IpvsServerKey, IpvsServerOptions]()
+    down = dict[IpvsServerKey, IpvsServerOptions]()
+    drained = dict[IpvsServerKey, IpvsServerOptions]()
     for real in virtual.real_servers:
         server = to_server(virtual, real)
         is_healthy = build_check(virtual, real) in healthy

@@ -94,7 +94,8 @@ def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple
     while index < len(raw):
         if quoted and raw[index] == '"' and (end := raw.find('"', index + 1) + 1):
             pieces.append(raw[index:end])
-            seen_word, index = True, end
+            seen_word = True
+            index = end
             continue
         if raw[index] == "#" and (inline_comments or not seen_word or raw[index - 1] in BLANKS):
             pieces.append(raw[index:])
@@ -130,14 +131,8 @@ def _match_artifact(
     if raw.startswith("\\#", index):
         return "escaped-comment", 2, "#", {}
     starts_word = not seen_word or raw[index - 1] in BLANKS
-    mark = (
-        next(
-            (m for m in (TRAILING_COMMENT_MARKS if seen_word else FOREIGN_COMMENT_MARKS) if raw.startswith(m, index)),
-            None,
-        )
-        if starts_word
-        else None
-    )
+    marks = TRAILING_COMMENT_MARKS if seen_word else FOREIGN_COMMENT_MARKS
+    mark = next((m for m in marks if raw.startswith(m, index)), None) if starts_word else None
     if mark is not None and (not seen_word or raw[index + len(mark) :].strip(BLANKS)):
         return "comment-mark", len(mark), "#", {"mark": mark.strip()}
     if char == "\\" and not raw[index + 2 :].strip(BLANKS) and raw.startswith("\\\\", index):

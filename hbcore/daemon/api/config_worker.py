@@ -92,7 +92,8 @@ class ConfigWorkerClient:
         self._request_load = request_load
         self._answer_secrets = answer_secrets
         # A request may take minutes and calls the other methods on every node, so it must not occupy their slots.
-        self._slots, self._request_slots = asyncio.Semaphore(MAX_WORKERS), asyncio.Semaphore(MAX_WORKERS)
+        self._slots = asyncio.Semaphore(MAX_WORKERS)
+        self._request_slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
         self._helpers = ForkClient(python_argv("hbcore.admin.fork_server"))
         self._environment = {
@@ -165,4 +166,6 @@ class ConfigWorkerClient:
 
 
 def _get_timeout_s(method: str) -> float:
-    return CATCH_UP_TIMEOUT_S if method == "catch-up" else REQUEST_TIMEOUT_S if method in REQUEST_METHODS else TIMEOUT_S
+    if method == "catch-up":
+        return CATCH_UP_TIMEOUT_S
+    return REQUEST_TIMEOUT_S if method in REQUEST_METHODS else TIMEOUT_S
