@@ -45,7 +45,8 @@ UNMOUNTABLE_FSTYPES = (
 
 def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
     """Return the services, disks and OCF agents of this host, labeled with the name `node`."""
-    services, agents = list(list_services(config_dir, root)), list(list_ocf_agents(root))
+    services = list(list_services(config_dir, root))
+    agents = list(list_ocf_agents(root))
     return NodeInventory(
         node=node, services=services, disks=list(list_disks(root)), agents=agents, drbd_resources=list_drbd_resources()
     )
@@ -56,7 +57,11 @@ def list_ocf_agents(root: Path = ROOT) -> Iterator[ServiceInfo]:
     ocf_root = root / str(ocf.DEFAULT_ROOT).lstrip("/")
     for name in itertools.islice(filter(_is_valid_in_haresources, ocf.iter_agents(ocf_root)), MAX_DIR_ENTRIES):
         path = ocf.find(name, ocf_root)[0]
-        restriction = "address" if path.name in OCF_ADDRESS_AGENTS else "promotable" if requires_promotion(path) else ""
+        restriction = ""
+        if path.name in OCF_ADDRESS_AGENTS:
+            restriction = "address"
+        elif requires_promotion(path):
+            restriction = "promotable"
         yield ServiceInfo(name=f"ocf:{name}", summary=metadata.read_summary(path), restriction=restriction)
 
 

@@ -96,7 +96,8 @@ class CheckStep(ReportStep):
         self, flow: Flow, check: Callable[[], Awaitable[CheckedPlan]], label: str, next_label: str = ""
     ) -> None:
         super().__init__(label, next_label)
-        self.flow, self.check = flow, check
+        self.flow = flow
+        self.check = check
         self.result: CheckedPlan | None = None
 
     async def load(self) -> None:
@@ -133,7 +134,8 @@ class ReviewStep(CheckStep):
         command: Callable[[], str] = str,
     ) -> None:
         super().__init__(flow, check, _("Review"), next_label)
-        self.describe, self.command = describe, command
+        self.describe = describe
+        self.command = command
 
     def render_result(self, result: CheckedPlan) -> Iterator[Line]:
         if (plan := result.plan) is not None:
@@ -168,7 +170,8 @@ class RunStep(ReportStep):
         self, flow: ProvisionFlow, job: Callable[[], Awaitable[Iterable[Line]]], label: str, next_label: str
     ) -> None:
         super().__init__(label, next_label)
-        self.flow, self.job = flow, job
+        self.flow = flow
+        self.job = job
         self.tasks: list[tuple[str, str]] = []  # the node and the description
         self.position = 0
 
@@ -194,12 +197,14 @@ class RunStep(ReportStep):
     def show_task(self, position: int, state: CheckState = "planned") -> None:
         """Show the tasks before `position` as done, and the one at it in `state`."""
         self.position, glyphs = position, self.flow.app.model.glyphs
-        self.report.show(
-            Line(text, "muted", ((f"{glyphs.dot} {node}  " if node else f"{glyphs.dot} ", "muted"),))
-            if index > position
-            else mark(glyphs, state if index == position else "ok", text, node)
-            for index, (node, text) in enumerate(self.tasks)
-        )
+        lines = []
+        for index, (node, text) in enumerate(self.tasks):
+            if index > position:
+                prefix = f"{glyphs.dot} {node}  " if node else f"{glyphs.dot} "
+                lines.append(Line(text, "muted", ((prefix, "muted"),)))
+            else:
+                lines.append(mark(glyphs, state if index == position else "ok", text, node))
+        self.report.show(lines)
         self.report.scroll_to(y=max(0, position + 3 - self.report.size.height), animate=False)
 
     def render_outcome(self, outcome: ProvisionOutcome) -> Iterator[Line]:
