@@ -402,7 +402,8 @@ class _Grouping:
                 if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
-            was_harmed = loss.fence_state == "fenced" or any(event.code == TAKEN_OVER for event in loss.events)
+            has_lost_groups = not loss.is_unseen and any(event.code == TAKEN_OVER for event in loss.events)
+            was_harmed = loss.fence_state == "fenced" or has_lost_groups
             is_back = node in self._cluster.reachable
             has_recurred = key in self._drafts or stop_group in self._unstoppable
             if was_harmed and is_back and not has_recurred and not loss.is_requested:

@@ -41,6 +41,7 @@ class NodeLoss(Struct):
         fence_state: How far fencing has come. "confirmed" means that an operator has declared the node off.
         fenced_by: The node that fenced it.
         is_requested: An operator had it fenced while it was in contact.
+        is_unseen: It was not lost, but had not been seen yet by the node that started the groups without it.
         stop_failure: The event of the failed stop for which it was fenced.
         events: The first events about its fencing, and the takeovers of its groups.
     """
@@ -51,6 +52,7 @@ class NodeLoss(Struct):
     fence_state: FenceState = ""
     fenced_by: str = ""
     is_requested: bool = False
+    is_unseen: bool = False
     stop_failure: ClusterEvent | None = None
     events: list[ClusterEvent] = field(default_factory=list)
 
@@ -59,6 +61,7 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
     """Return the latest loss of each node that has had one. The events may be in any order."""
     losses: dict[str, NodeLoss] = {}
     stop_failures: dict[str, ClusterEvent] = {}  # the latest, by node
+    unseen: set[tuple[str, str]] = set()  # (reporter, node)
 
     def record(node: str, event: ClusterEvent, *, is_new: bool) -> NodeLoss:
         if is_new or node not in losses:
@@ -79,8 +82,12 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
             previous.until = event.at
         elif event.code == "peer-lost":
             record(node, event, is_new=has_ended)
+        elif event.code == "peer-not-seen":
+            unseen.add((event.node, node))
         elif event.code == TAKEN_OVER:  # a fenced node can be back before its groups are taken over
-            record(node, event, is_new=False)
+            loss = record(node, event, is_new=False)
+            if previous is None:
+                loss.is_unseen = (event.node, node) in unseen
         elif event.code in _FENCE_STATES:
             state = _FENCE_STATES[event.code]
             loss = record(node, event, is_new=has_ended and state in ("fencing", "confirmed"))

@@ -275,6 +275,17 @@ def test_resolution_names_only_the_node_that_has_returned() -> None:
     assert named == [("e", False), ("d", True)]
 
 
+@pytest.mark.parametrize(("code", "kinds"), [("peer-lost", ["node-back"]), ("peer-not-seen", [])])
+def test_node_that_joins_late_has_not_lost_contact(code: str, kinds: list[str]) -> None:
+    status = status_with_lost_nodes(list("ab"), {})
+    events = [
+        logged(code, "b", "a", status.at - 3),
+        logged("taken-over", status.groups[0].name, "a", status.at - 2, peer="b"),
+        logged("peer-two-way", "b", "a", status.at - 1),
+    ]
+    assert [incident.kind for incident in list_incidents(status, events)] == kinds
+
+
 def test_other_survivors_without_quorum_are_not_lost() -> None:
     status = without_quorum(status_with_lost_nodes(list("abcde"), dict.fromkeys("cde", 1000.0)))
     (incident,) = list_incidents(with_node(status, "b", alarms=[raised("alarm-no-majority", "b", "b")]))
