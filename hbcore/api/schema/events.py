@@ -39,7 +39,7 @@ class ClusterEvent(TextStruct, frozen=True, kw_only=True):
         id: An increasing sequence number, assigned by `node`.
         at: Unix time of the event.
         node: The node on which it occurred.
-        code: A stable identifier of the type of event.
+        code: The type of event. Unlike `kind`, it may change in any release.
         kind: A broad category, from which the TUI chooses a symbol.
         subject: The name of the affected node, group, link or other object; "" if there is none.
         actor: The user whose command caused the event; otherwise null.

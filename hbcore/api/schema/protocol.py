@@ -96,7 +96,7 @@ class RpcError(TextStruct, frozen=True, kw_only=True):
         code: A standard JSON-RPC 2.0 error code, or -32000 (refused), -32001 (not permitted), -32002 (too many requests
             in progress) or -32003 (too many clients).
         message: The error message in English.
-        data: A stable identifier of the error, such as "role-too-low".
+        data: The code of the error, such as "role-too-low".
     """
 
     TEXT_FIELD: ClassVar[str] = "message"
