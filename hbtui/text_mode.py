@@ -19,6 +19,7 @@ from hbcore.api.client.public import (
     ApiClient,
     ControlError,
     Incident,
+    build_status_document,
     evaluate_health,
     fetch_cluster_view,
     fetch_incidents,
@@ -72,7 +73,7 @@ def run(targets: Sequence[str], as_json: bool) -> int:
     except ControlError as error:
         return EXIT_CODES["unknown" if error.code == "bad-response" else "critical"]
     if as_json:
-        document = msgspec.json.encode({**msgspec.to_builtins(status), "incidents": incidents})
+        document = msgspec.json.encode(build_status_document(status, incidents))
         text = msgspec.json.format(document, indent=2).decode()
     else:
         text = format_report(status, incidents, events)

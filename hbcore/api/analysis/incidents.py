@@ -13,7 +13,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from msgspec import Struct, field
+from msgspec import Struct, field, to_builtins
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
@@ -133,6 +133,11 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
     return [incident for incident, _ in ranked]
+
+
+def build_status_document(status: ClusterStatus, incidents: Sequence[Incident]) -> dict[str, object]:
+    """Return what `hbctl status --json` and `hbtui --json` print."""
+    return {**to_builtins(status), "incidents": incidents}
 
 
 # -- Observations ------------------------------------------------------------------------------------------------------

@@ -7,7 +7,7 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.analysis.event_filter import SEVERITIES, select_related_events
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.analysis.incidents import Incident, NextAction, list_incidents
+from hbcore.api.analysis.incidents import Incident, NextAction, build_status_document, list_incidents
 from hbcore.api.analysis.outages import (
     Outage,
     OutageStep,
@@ -112,6 +112,7 @@ __all__ = [
     "build_node_view",
     "build_remote_command",
     "build_split_brain_alarms",
+    "build_status_document",
     "build_sudo_argv",
     "connect",
     "count_links",

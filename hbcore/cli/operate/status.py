@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, get_args
 
 import click
-import msgspec
 from msgspec.structs import asdict, replace
 
 from hbcore.api.errors import ControlError
@@ -67,7 +66,9 @@ async def _fetch_with_incidents(invocation: Invocation, client: ApiClient) -> tu
 
 def _print_status(invocation: Invocation, current: ClusterStatus, incidents: Sequence[Incident], *, wide: bool) -> None:
     if invocation.json:
-        print_json({**msgspec.to_builtins(current), "incidents": incidents})
+        from hbcore.api.analysis.incidents import build_status_document
+
+        print_json(build_status_document(current, incidents))
         return
     target = invocation.target
     age_s = time.time() - current.at if (target is None or target.is_local) and current.at else None
