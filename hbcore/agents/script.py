@@ -138,7 +138,8 @@ class ScriptRun:
         """
         run = cls(Path(argv[0]), AgentClass.HEARTBEAT, (), "start", env)
         run._argv = list(argv)
-        run._account, run._reap_timeout_s = account, reap_timeout_s
+        run._account = account
+        run._reap_timeout_s = reap_timeout_s
         return run
 
     @property
@@ -182,7 +183,10 @@ class ScriptRun:
             if in_time and not self._killed:
                 return self._build_result(process.returncode, out, err, started_s)
             self.hung = await self._kill_session(process, (out, err))
-            reason = "hung" if self.hung else "killed" if self._killed else "timeout"
+            if self.hung:
+                reason = "hung"
+            else:
+                reason = "killed" if self._killed else "timeout"
             return ScriptResult(
                 OperationOutcome.UNKNOWN,
                 None,

@@ -52,9 +52,10 @@ class PacemakerSnapshot(Struct, frozen=True):
         """Return the attributes by node, with the built-in ones that start with "#". An offline node has only those."""
         nodes = {}
         for node in self.mon.iterfind("nodes/node"):
-            kind = (
-                "container" if node.get("id_as_resource") else "remote" if node.get("type") == "remote" else "cluster"
-            )
+            if node.get("id_as_resource"):
+                kind = "container"
+            else:
+                kind = "remote" if node.get("type") == "remote" else "cluster"
             nodes[node.get("name", "")] = {"#uname": node.get("name", ""), "#id": node.get("id", ""), "#kind": kind}
         for node in self.mon.iterfind("node_attributes/node"):
             pairs = {item.get("name", ""): item.get("value", "") for item in node.iterfind("attribute")}
@@ -75,7 +76,8 @@ async def capture() -> PacemakerSnapshot:
         tools.run("corosync-cmapctl"),
         fetch_link_stats(),
     )
-    mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
+    mon_xml = _parse_result(mon)
+    cib_xml = _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
         raise ControlError("pcmk-stopped", output="no nodes found")
     pairs = cib_xml.iterfind("configuration//nvpair")  # an agent's exit reason may quote a password

@@ -44,7 +44,9 @@ class ScsiKeyMonitor:
             on_fenced: Called with the disk from which the key was removed, just before the reboot.
         """
         self._node = node
-        self._state_file, self._on_change, self._on_fenced = state_file, on_change, on_fenced
+        self._state_file = state_file
+        self._on_change = on_change
+        self._on_fenced = on_fenced
         self._first_poll: asyncio.Task[None] | None = None
         self._device_changed = asyncio.Event()
         self._configured = self._find_device(devices)
@@ -122,8 +124,8 @@ class ScsiKeyMonitor:
             if any(self._key not in registered.keys for registered in registrations.values()):
                 code, output = await run_fence_agent(self._device, "on")
                 registrations = await self._read_registrations()
-                missing = any(self._key not in registered.keys for registered in registrations.values())
-                error = (output if code else coded("disk-key-unregistered")) if missing else ""
+                if any(self._key not in registered.keys for registered in registrations.values()):
+                    error = output if code else coded("disk-key-unregistered")
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
             self._error = error
         except OSError as error:

@@ -123,7 +123,9 @@ def _evaluate_chain(
         matches = [_evaluate_match(expression["match"], packet) for expression in rule if "match" in expression]
         if False in matches:
             continue
-        verdict, certain, understood = "", True, None not in matches
+        verdict = ""
+        certain = True
+        understood = None not in matches
         for expression in rule:
             kind = next(iter(expression), "")
             if kind in _VERDICT_STATEMENTS:
@@ -162,7 +164,9 @@ def _evaluate_verdict(
 
 def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | None:
     """Return whether a match expression applies to the packet, or None if that is unknown."""
-    left, right, operator = match.get("left", {}), match.get("right"), match.get("op")
+    left = match.get("left", {})
+    right = match.get("right")
+    operator = match.get("op")
     value = _get_packet_field(left, packet) if isinstance(left, dict) else None
     if value == OTHER_PROTOCOL:
         return False
@@ -174,9 +178,9 @@ def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | No
 
 def _get_packet_field(left: dict[str, Any], packet: SimulatedPacket) -> str | int | None:
     """Return the packet's value for the left side of a match, OTHER_PROTOCOL if it has none, or None if unknown."""
-    packet_type = (
-        "" if not packet.destination else "multicast" if ip_address(packet.destination).is_multicast else "broadcast"
-    )
+    packet_type = ""
+    if packet.destination:
+        packet_type = "multicast" if ip_address(packet.destination).is_multicast else "broadcast"
     match left:
         case {"meta": {"key": key}} if key in _INTERFACE_KEYS[packet.direction]:
             return packet.device
@@ -210,7 +214,9 @@ def _match_value(value: str | int, right: Any) -> bool | None:
     match right:
         case {"set": list(items)} | list(items):
             results = [_match_value(value, item) for item in items]
-            return True if True in results else None if None in results else False
+            if True in results:
+                return True
+            return None if None in results else False
         case {"range": [int(low), int(high)]} if isinstance(value, int):
             return low <= value <= high
         case {"prefix": {"addr": str(address), "len": int(length)}} if isinstance(value, str):

@@ -61,7 +61,8 @@ def set_promoted_monitor(cib: Element, primitive: Element, interval: str = "") -
 
     The default is one second longer than the other monitor's interval.
     """
-    base, op = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    base = _find_op(primitive, "monitor")
+    op = _find_promoted_monitor(primitive)
     settings = {"interval": DEFAULT_INTERVAL} if base is None else base.attrib
     if op is None:
         own = {"id": f"{primitive.get('id')}-monitor-promoted", "role": roles.format_role(cib, roles.PROMOTED)}
@@ -104,14 +105,18 @@ def require_distinct_intervals(primitive: Element) -> None:
 
 def read_policy(primitive: Element) -> dict[str, str]:
     """Return the values that `set_policy` can change and that the primitive sets, by key in hbcore.yaml."""
-    monitor, promoted = _find_op(primitive, "monitor"), _find_promoted_monitor(primitive)
+    monitor = _find_op(primitive, "monitor")
+    promoted = _find_promoted_monitor(primitive)
     settings = {"enabled": "false"} if monitor is None else monitor.attrib
     meta = attributes.read_values(primitive)
     threshold = meta.get("migration-threshold", "")
+    on_fail = "move" if threshold == "1" else ""
+    if settings.get("on-fail") == "ignore":
+        on_fail = "ignore"
     policy = {
         "monitor_interval": MONITOR_NEVER if settings.get("enabled") == "false" else settings.get("interval", ""),
         "promoted_monitor_interval": "" if promoted is None else promoted.get("interval", ""),
-        "on_fail": "ignore" if settings.get("on-fail") == "ignore" else "move" if threshold == "1" else "",
+        "on_fail": on_fail,
         "restarts": str(int(threshold) - 1) if threshold.isdecimal() and int(threshold) > 1 else "",
         "failure_timeout": meta.get("failure-timeout", ""),
         **{META_PREFIX + name: value for name, value in meta.items() if name not in _POLICY_ATTRIBUTES},
