@@ -102,7 +102,7 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
     silent_ns = now_ns - state.peer.lost_at_ns() + state.lease.deadtime_ns
     if inputs.peer is not PeerState.LOST:
         group.settled = False
-    elif silent_ns >= state.lease.settled_ns and inputs.connectivity_ok:
+    elif inputs.fenced or (silent_ns >= state.lease.settled_ns and inputs.connectivity_ok):
         group.settled = True
     is_eligible = not eligibility.find_peer_blocker(state, group, now_ns, CONSTRAINT_BLOCKERS)
     state.peer_history(group).set_eligible(is_eligible and state.peer.two_way_for_ns(now_ns) > 0, now_ns)
@@ -168,7 +168,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
 
     After a lease has expired, that takes a newer two-way heartbeat in which the peer neither holds nor claims the
     group. Otherwise, a peer without two-way contact must not answer for the addresses. To begin a start or a
-    recovery, that must be shown by a recent probe, on a network that works.
+    recovery, that must be shown by a recent probe, on a network that works. Once the peer has left or is
+    confirmed off, any neighbor proves that, because no peer can tell this node that the ping node has failed.
     """
     if group.phase is GroupPhase.SUSPENDED:
         return (
@@ -180,7 +181,9 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
     if inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns):
         if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
             return inputs.vip is not VipStatus.PEER
-        return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_stable_connectivity(inputs)
+        is_peer_off = inputs.fenced or inputs.peer is PeerState.LEFT
+        has_network = has_stable_connectivity(inputs) or (is_peer_off and inputs.neighbour_reachable)
+        return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_network
     return True
 
 

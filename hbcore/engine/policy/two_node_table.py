@@ -79,7 +79,7 @@ class DecisionInputs(Struct, frozen=True):
         peer_host_reachable: The peer's own address answered a probe within the lease time.
         neighbour_reachable: Some host on the group's network has answered recently.
         peer_loss_settled: The peer is lost, and has been silent for a deadtime plus the claim time plus two heartbeat
-            intervals, at which point this node had connectivity.
+            intervals, at which point this node had connectivity. Or it is confirmed off.
         one_way_for_deadtime: There has been no two-way contact for one deadtime.
         fenced: The peer is lost, and a fencing device or the operator has confirmed that it is off.
         needs_fencing: The group is exclusive or ARP replies are untrusted, and the peer is lost and can be fenced.

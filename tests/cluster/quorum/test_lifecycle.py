@@ -22,6 +22,7 @@ from tests.support.cluster.database import (
 )
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import alarms, group_status, until, write_file
+from tests.support.cluster.remote_admin import CLIENT
 
 pytestmark = pytest.mark.slow
 
@@ -50,6 +51,28 @@ def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
     time.sleep(LONGEST_TAKEOVER_S)
     assert (c.starts(), c.fence_count()) == (starts, fences)
     c.wait_serving(starts[-1])
+
+
+def test_lone_owner_recovers_its_database_after_a_crash_of_pulse() -> None:
+    with DatabaseCluster(PAIR) as c:
+        start(c)
+        c.kill("node2", "pulse", "TERM")
+        until(lambda: "peer-left-cleanly" in c.read_logs("ha-log", ["node1"]))
+        c.kill("node1", "pulse")
+        until(lambda: c.read_logs("ha-log", ["node1"]).count(": group-started: ") == 2, 60)
+        assert c.run("node1", "/etc/ha.d/resource.d/db", "stop").code == 0
+        assert_outcome(c, ["node1", "node1"], fences=0)
+
+
+def test_confirmed_survivor_serves_although_the_ping_node_has_failed_too() -> None:
+    with DatabaseCluster(PAIR, fencing=False) as c:
+        start(c)
+        assert c.run("node2", "bash", "-c", f"echo >/dev/udp/{CLIENT}/9").code == 0  # the survivor needs a neighbor
+        c.power_off("node1")
+        c.set_ping_node(on=False)
+        until(lambda: "alarm-lost-node" in alarms(c, "node2"))
+        until(lambda: c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0, interval=2)
+        assert_outcome(c, ["node1", "node2"], fences=0)
 
 
 @every_topology

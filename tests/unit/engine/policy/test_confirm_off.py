@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hbcore.model.events import NodeListMismatch
-from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.engine.plan_states import A, sim_in_state
 from tests.support.engine.two_nodes import TwoNodeSim
-from tests.support.sim.configs import build_cluster, with_fence_devices
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
 
 
 def confirmed_off() -> TwoNodeSim:
@@ -20,6 +22,29 @@ def is_confirmed(sim: TwoNodeSim) -> bool:
     engine = sim.nodes[1].engine
     assert engine is not None
     return engine.state.peer.fenced
+
+
+@pytest.mark.parametrize(("has_neighbors", "hosts"), [(True, ["node2"]), (False, [])])
+def test_confirmation_replaces_a_failed_ping_node_if_a_neighbor_answers(has_neighbors: bool, hosts: list[str]) -> None:
+    sim = MajoritySim(with_ping_node(database_config(2)))
+    sim.world.network.has_neighbors = has_neighbors
+    sim.world.network.ping_down = True
+    sim.node(1).power_off()
+    sim.world.run(3)
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(8)
+    assert nodes_running(sim) == hosts
+
+
+def test_owner_whose_peer_has_left_recovers_a_service_without_the_ping_node() -> None:
+    sim = MajoritySim(with_ping_node(database_config(2)))
+    sim.node(2).request_shutdown()
+    sim.world.run(1)
+    sim.world.network.has_neighbors = sim.world.network.ping_down = True
+    sim.world.run(1)
+    sim.node(1).kernel.services.discard(DB)
+    sim.world.run(12)
+    assert nodes_running(sim) == ["node1"]
 
 
 def test_confirmation_survives_reloads() -> None:
