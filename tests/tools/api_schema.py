@@ -1,4 +1,4 @@
-"""Export the control API as JSON Schema, and detect incompatible changes.
+"""Export the stable part of the control API as JSON Schema, and detect incompatible changes.
 
 `python -m tests.tools.api_schema [FILE]` prints the schema or writes it to FILE, normally docs/reference/api.json. It
 refuses to overwrite FILE with an incompatible schema unless the API's major version has changed.
@@ -16,37 +16,28 @@ import msgspec
 
 from hbcore import __version__
 from hbcore.api.methods import METHODS, NOTIFICATIONS
-from hbcore.api.requests.base import QueryRequest
-from hbcore.api.requests.registry import load_request_types
 from hbcore.api.schema.protocol import API_VERSION, RpcError, ServerHello
 
+# The other methods are internal, and need only survive a rolling upgrade (docs/reference/stability.md).
+STABLE_METHODS = (
+    "hello", "ping", "status", "full-status", "subscribe", "events", "output", "checks", "directors", "agents", "agent",
+    "plan", "act", "wait",
+)  # fmt: skip
 REF_TEMPLATE = "#/types/{name}"
 _ANNOTATION_KEYS = ("description", "title", "default")
 
 
 def export_schema() -> dict[str, Any]:
-    """Return the API's methods, notifications, requests and types as a JSON-serializable document."""
-    method_types = [t for m in METHODS.values() for t in (m.params, m.result)]
-    request_types = load_request_types()
-    result_types = {tag: t.get_result_type() for tag, t in request_types.items() if issubclass(t, QueryRequest)}
-    method_types += [*request_types.values(), *result_types.values()]
+    """Return the stable methods, the notifications and their types as a JSON-serializable document."""
+    stable = {name: METHODS[name] for name in STABLE_METHODS}
+    method_types = [t for m in stable.values() for t in (m.params, m.result)]
     schemas, types = msgspec.json.schema_components(
         [*method_types, *NOTIFICATIONS.values(), ServerHello, RpcError], ref_template=REF_TEMPLATE
     )
     schema_by_type = dict(zip(map(repr, method_types), schemas, strict=False))
     methods = {
         name: {"params": schema_by_type[repr(m.params)], "result": schema_by_type[repr(m.result)], "role": m.min_role}
-        for name, m in METHODS.items()
-    }
-    requests = {
-        tag: {
-            "methods": ["query"],
-            "request": schema_by_type[repr(t)],
-            "result": schema_by_type[repr(result_types[tag])],
-        }
-        if tag in result_types
-        else {"methods": ["draft", "apply"], "request": schema_by_type[repr(t)]}
-        for tag, t in request_types.items()
+        for name, m in stable.items()
     }
     notifications = {
         name: {"$ref": REF_TEMPLATE.format(name=params_type.__name__)} for name, params_type in NOTIFICATIONS.items()
@@ -58,7 +49,6 @@ def export_schema() -> dict[str, Any]:
         "first line": {"$ref": REF_TEMPLATE.format(name=ServerHello.__name__)},
         "methods": methods,
         "notifications": notifications,
-        "requests": requests,
         "types": {name: types[name] for name in sorted(types)},
     }
 
@@ -74,7 +64,7 @@ def find_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> list[str]
 
 
 def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    sent = [*(m["params"] for m in new["methods"].values()), *(r["request"] for r in new["requests"].values())]
+    sent = [method["params"] for method in new["methods"].values()]
     request_types = _find_referenced_types(sent, new["types"])
     for name, method in old["methods"].items():
         if name not in new["methods"]:
@@ -91,10 +81,8 @@ def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator
         for field, field_schema in before.get("properties", {}).items():
             if field not in after.get("properties", {}):
                 yield f"{name}.{field} was removed"
-            elif (old_schema := _normalize_schema(field_schema)) != (
-                new_schema := _normalize_schema(after["properties"][field])
-            ):
-                yield f"{name}.{field} changed: {old_schema} -> {new_schema}"
+            elif not _extends(after["properties"][field], field_schema):
+                yield f"{name}.{field} changed: {field_schema} -> {after['properties'][field]}"
         required, old_required = set(after.get("required", [])), set(before.get("required", []))
         if name in request_types:
             for field in sorted(required - old_required):
@@ -104,13 +92,18 @@ def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator
                 yield f"{name}.{field} is now optional in a response"
 
 
-def _normalize_schema(schema: Any) -> Any:
-    """Return `schema` without annotations and with its lists sorted, for comparison."""
-    if isinstance(schema, dict):
-        return {key: _normalize_schema(value) for key, value in schema.items() if key not in _ANNOTATION_KEYS}
-    if isinstance(schema, list):
-        return sorted((_normalize_schema(item) for item in schema), key=repr)
-    return schema
+def _extends(new: Any, old: Any) -> bool:
+    """True if the schemas of a field are the same, except that an enumeration may have more values in `new`."""
+    if isinstance(new, dict) and isinstance(old, dict):
+        keys = old.keys() - _ANNOTATION_KEYS
+        if keys != new.keys() - _ANNOTATION_KEYS:
+            return False
+        return set(old.get("enum", ())) <= set(new.get("enum", ())) and all(
+            _extends(new[key], old[key]) for key in keys - {"enum"}
+        )
+    if isinstance(new, list) and isinstance(old, list):  # the members of a union, in any order
+        return len(new) == len(old) and all(any(_extends(member, item) for member in new) for item in old)
+    return bool(new == old)
 
 
 def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str]:

@@ -8,8 +8,8 @@ this:
 `hbcore.api.methods` lists the methods. After "subscribe", the server also sends two kinds of notification: "status"
 with a `ClusterStatus`, on every change and at least once a second, and "event" with a `ClusterEvent`.
 
-The API changes only by addition, and nothing is renamed. Unknown fields are ignored, so a client understands every
-server with the same major version in `API_VERSION`.
+docs/reference/stability.md says which methods are stable. Unknown fields are ignored. A message with an unknown value
+of an enumeration is rejected as a whole, so that a state of a newer version is never mistaken for a known one.
 
 Texts are English. A field such as `text_ref` has the code and arguments of the text beside it; see `TextStruct`.
 
