@@ -54,6 +54,7 @@ class AddressProbe(Struct):
     peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
     peer_probed_ns: int = 0  # when the last of these probes arrived
     neighbour_seen_ns: int = 0  # start of the last round in which any neighbor answered
+    neighbour_since_ns: int = 0  # start of the latest series of such rounds
     peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
     ping_ips: tuple[str, ...] = field(default=())  # the ping target's addresses probed in the latest round
     arriving_ips: tuple[str, ...] = ()  # `Group.arriving_ips` in the latest round
@@ -146,6 +147,8 @@ class AddressProbe(Struct):
         if self.peer_host_answered:
             self.peer_host_seen_ns = event.started_ns
         if event.neighbours:
+            if event.started_ns - self.neighbour_seen_ns > FRESH_ROUNDS * ROUND_NS:
+                self.neighbour_since_ns = event.started_ns
             self.neighbour_seen_ns = event.started_ns
         if any(reply.ip in self.ping_ips for reply in event.replies):
             self.ping_target_seen_ns = event.started_ns
@@ -221,6 +224,12 @@ class AddressProbe(Struct):
         """Return how long the peer has been probing at the full rate, as it does when it is ready to take over."""
         is_probing = self.peer_probed_ns and now_ns - self.peer_probed_ns <= PEER_PROBE_GAP_NS
         return now_ns - self.peer_probing_since_ns if is_probing else 0
+
+    def has_steady_neighbour(self, now_ns: int) -> bool:
+        """True if neighbors have been answering for a deadtime, so that the last round ran on a working network."""
+        if not self.neighbour_since_ns or now_ns - self.neighbour_seen_ns > FRESH_ROUNDS * ROUND_NS:
+            return False
+        return self.neighbour_seen_ns - self.neighbour_since_ns >= self.deadtime_ns
 
     def is_fresh(self, now_ns: int) -> bool:
         """True if the last completed round is recent enough to base a decision on."""

@@ -182,7 +182,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
         if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
             return inputs.vip is not VipStatus.PEER
         is_peer_off = inputs.fenced or inputs.peer is PeerState.LEFT
-        has_network = has_stable_connectivity(inputs) or (is_peer_off and inputs.neighbour_reachable)
+        has_neighbor = is_peer_off and group.address_probe.has_steady_neighbour(now_ns)
+        has_network = has_stable_connectivity(inputs) or has_neighbor
         return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_network
     return True
 

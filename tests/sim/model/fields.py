@@ -322,6 +322,7 @@ FIELDS: dict[type, FieldSpec] = {
         " peer_answered_ns peer_host_answered peer_base_ips",
         reset={
             "peer_ever_answered": bool,
+            "neighbour_since_ns": int,  # the model omits starts without the ping node after the peer has left
             "expected_rounds": int,
             "foreign_since_ns": int,
             "foreign_rounds": int,
