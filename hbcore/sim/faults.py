@@ -1,4 +1,4 @@
-"""Inject and revert the faults of two-node runs.
+"""The catalog of faults: inject and revert them, in clusters of any size.
 
 Each injector applies a `FaultSpec` to the world, and returns a function that reverts it, or None. Faults are plain
 data: the same list and seed give the same run, and any sublist is a valid run too, which makes shrinking possible.
@@ -71,7 +71,9 @@ def repair_all(world: SimWorld) -> None:
     del world.noises[1:]
     world.noises[0].loss = min(world.noises[0].loss, 0.01)
     for machine in world.machines:
-        machine.crash_point, machine.disk_latency_ns, machine.disk_full = None, MS, False
+        machine.crash_point = None
+        machine.disk_latency_ns = MS
+        machine.disk_full = False
         for key, agent in machine.agents.items():
             machine.agents[key] = replace(agent, failing=frozenset(), hanging=frozenset())
         if machine.paused:
@@ -144,7 +146,8 @@ def _cut_power(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
         if machine.powered:
             return
         if fault.detail == "wiped":
-            machine.kernel.stored, machine.kernel.incarnation = StoredState(), 0
+            machine.kernel.stored = StoredState()
+            machine.kernel.incarnation = 0
         elif fault.detail == "stale":
             machine.kernel.stored = world.first_stored.get(machine.index, stored)
         machine.boot()
@@ -241,7 +244,8 @@ def _degrade_disk(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
         machine.disk_latency_ns = fault.amount * MS
 
     def undo() -> None:
-        machine.disk_full, machine.disk_latency_ns = False, MS
+        machine.disk_full = False
+        machine.disk_latency_ns = MS
 
     return undo
 
@@ -279,12 +283,21 @@ def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
     return undo
 
 
+def _slow_down_stops(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
+    """Make services slow to stop. `detail` has the time in ms for each resource, in the order of the configuration."""
+    keys = [(group.name, resource.name) for group in world.config.groups for resource in group.resources]
+    for key, stop_ms in zip(keys, fault.detail.split(), strict=True):
+        machine.agents[key] = AgentBehavior(stop_ns=int(stop_ms) * MS)
+
+
 def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """Run the operator command in `detail`, "VERB [GROUP]". "fence" is skipped while the peer is powered on."""
     verb, _, group = fault.detail.partition(" ")
-    if verb == "fence" and machine.peer.powered:
-        return
-    node = {"standby": machine.name, "online": machine.name, "fence": machine.peer.name}.get(verb, "")
+    node = machine.name if verb in ("standby", "online") else ""
+    if verb == "fence":
+        if machine.peer.powered:
+            return
+        node = machine.peer.name
     refused = machine.run_command(verb, node, group)
     world.checker.count("commands refused" if refused else f"command {verb}")
 
@@ -309,5 +322,6 @@ INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] =
     "address": _remove_addresses,
     "service": _kill_services,
     "agent": _break_agents,
+    "slow-stop": _slow_down_stops,
     "command": _run_command,
 }

@@ -13,7 +13,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 
-from msgspec import Struct, field
+from msgspec import Struct, field, to_builtins
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
@@ -133,6 +133,11 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
     return [incident for incident, _ in ranked]
+
+
+def build_status_document(status: ClusterStatus, incidents: Sequence[Incident]) -> dict[str, object]:
+    """Return what `hbctl status --json` and `hbtui --json` print."""
+    return {**to_builtins(status), "incidents": incidents}
 
 
 # -- Observations ------------------------------------------------------------------------------------------------------
@@ -402,7 +407,8 @@ class _Grouping:
                 if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
-            was_harmed = loss.fence_state == "fenced" or any(event.code == TAKEN_OVER for event in loss.events)
+            has_lost_groups = not loss.is_unseen and any(event.code == TAKEN_OVER for event in loss.events)
+            was_harmed = loss.fence_state == "fenced" or has_lost_groups
             is_back = node in self._cluster.reachable
             has_recurred = key in self._drafts or stop_group in self._unstoppable
             if was_harmed and is_back and not has_recurred and not loss.is_requested:

@@ -45,7 +45,9 @@ class SettingScope(Struct, frozen=True):
 
     @property
     def set_tag(self) -> str:
-        return "instance_attributes" if self.node else META if self.defaults else "cluster_property_set"
+        if self.node:
+            return "instance_attributes"
+        return META if self.defaults else "cluster_property_set"
 
     def find_element(self, cib: Element) -> Element | None:
         """Return the element that holds its sets, if the CIB has one."""
@@ -111,7 +113,8 @@ def find_overrides(cib: Element, parent: Element, name: str, tag: str = META) ->
 
     They are the element's conditional and shared sets, and the sets of the resources within it.
     """
-    own, shared = _list_sets(parent, tag), {item.get("id"): item for item in cib.iter(tag)}
+    own = _list_sets(parent, tag)
+    shared = {item.get("id"): item for item in cib.iter(tag)}
     others = [shared.get(item.get("id-ref", item.get("id")), item) for item in parent.iter(tag) if item not in own]
     return [item.get("id", "") for item in others if any(pair.get("name") == name for pair in item.iter("nvpair"))]
 
@@ -141,4 +144,6 @@ def parse_score(score: str) -> float:
         value = float(score or 0)
     except ValueError:
         return 0.0
-    return value if abs(value) < 1_000_000 else inf if value > 0 else -inf
+    if abs(value) < 1_000_000:
+        return value
+    return inf if value > 0 else -inf
