@@ -22,7 +22,8 @@ from hbcore.api.client.public import (
     build_status_document,
     evaluate_health,
     fetch_cluster_view,
-    fetch_incidents,
+    fetch_incident_events,
+    list_incidents,
     query_node,
 )
 from hbcore.api.schema.events import ClusterEvent
@@ -53,7 +54,8 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Inc
 
     async def fetch(target: str, client: ApiClient) -> tuple[ClusterStatus, list[Incident], list[ClusterEvent]]:
         status = await fetch_cluster_view(client, target, TOOL_NAME)
-        return status, await fetch_incidents(client, status), await client.get_events(limit=MAX_EVENTS)
+        events = await fetch_incident_events(client, status)
+        return status, list_incidents(status, events), events[-MAX_EVENTS:]
 
     first_error: ControlError | None = None
     for target in targets:

@@ -268,8 +268,13 @@ def _has_unaccounted_server(status: ClusterStatus) -> bool:
 
 async def fetch_incidents(client: ApiClient, status: ClusterStatus) -> list[Incident]:
     """Return the incidents of a status from `fetch_cluster_view`, told with the events that the node knows."""
+    return list_incidents(status, await fetch_incident_events(client, status))
+
+
+async def fetch_incident_events(client: ApiClient, status: ClusterStatus) -> list[ClusterEvent]:
+    """Return as many of the latest events as `list_incidents` needs for this status, oldest first."""
     is_healthy = evaluate_health(status).state == "ok"
-    return list_incidents(status, await client.get_events(limit=HEALTHY_EVENTS if is_healthy else INCIDENT_EVENTS))
+    return await client.get_events(limit=HEALTHY_EVENTS if is_healthy else INCIDENT_EVENTS)
 
 
 async def _add_split_brain_alarms(

@@ -335,7 +335,7 @@ def test_no_worker_outlives_the_command(tmp_path: Path) -> None:
 
 def test_closed_pipe_is_not_an_error(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
-    command = f"set -o pipefail; {' '.join(HBCTL)} drill --config {directory} --seeds 1 | true"
+    command = f"set -o pipefail; {' '.join(HBCTL)} simulate drill --config {directory} --seeds 1 | true"
     result = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, timeout=120, check=False)
     assert (result.returncode, result.stderr) == (0, b"")
 
