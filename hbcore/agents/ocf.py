@@ -94,7 +94,7 @@ def build_environment(
 
     Args:
         agent: The agent as "PROVIDER:TYPE".
-        instance: The resource's name.
+        instance: See `Resource.instance_name`.
         params: The resource's parameters as "NAME=VALUE".
         timeout_ns: The operation's timeout, which the agent receives in milliseconds.
         scratch_dir: An existing directory in which agents keep state until the next boot (HA_RSCTMP).

@@ -403,7 +403,7 @@ def prepare_run(
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
     args = route.build_parameters(agent, operation) if agent.name == route.AGENT else agent.args
-    ocf_env = ocf.build_environment(agent.name, resource.name, args, timeout_ns, scratch_dir, paths.ocf_root)
+    ocf_env = ocf.build_environment(agent.name, resource.instance_name, args, timeout_ns, scratch_dir, paths.ocf_root)
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

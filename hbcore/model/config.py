@@ -376,6 +376,19 @@ class Resource(Struct, frozen=True):
         return (_CANONICAL_SERVICE_NAMES.get(name, name), *args)
 
     @property
+    def instance_name(self) -> str:
+        """The OCF_RESOURCE_INSTANCE of its agent, which names PID files and containers after it.
+
+        It must differ between services and stay the same while one runs, also across releases. `name` does neither.
+        The hash comes first because iSCSILogicalUnit uses 16 characters as a SCSI ID. The result is a valid CIB ID.
+        """
+        _, *args = self.service_id
+        if not args:
+            return self.base_kind
+        digest = hashlib.sha256(msgpack.encode(args)).hexdigest()
+        return f"hb{digest[:8]}-{self.base_kind}"
+
+    @property
     def filesystem(self) -> tuple[str, str, str] | None:
         """The device, directory and type of a Filesystem resource, "" where omitted. None for other resources."""
         if self.kind.rpartition(":")[2] != "Filesystem":

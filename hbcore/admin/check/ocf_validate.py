@@ -98,7 +98,7 @@ async def _run_validation(
     agent: ResolvedAgent, resource: Resource, env: Mapping[str, str], temp_dir: Path, ocf_root: Path
 ) -> str:
     """Run `validate-all` for one resource. Return the agent's complaint about its configuration, or ""."""
-    ocf_env = ocf.build_environment(agent.name, resource.name, agent.args, TIMEOUT_NS, temp_dir, ocf_root)
+    ocf_env = ocf.build_environment(agent.name, resource.instance_name, agent.args, TIMEOUT_NS, temp_dir, ocf_root)
     result = await ScriptRun(agent.path, agent.kind, (), "validate-all", {**env, **ocf_env}).execute(TIMEOUT_NS)
     if result.exit_code not in CONFIG_ERROR_EXIT_CODES:
         return ""

@@ -64,8 +64,10 @@ def _build_member(conversion: Conversion, group: GroupDef, resource: Resource, p
         secrets = conversion.read_secrets(resource.secrets, location)
         if agent is None or (spec := _describe_agent(conversion, resource, agent, secrets, location)) is None:
             return None
-        resource_id = conversion.claim_id(resource.name, f"{conversion.group_ids[group.name]}-{spec.short_name}")
-        if resource_id != resource.name and _uses_instance_name(agent):
+        uses_instance_name = _uses_instance_name(agent)
+        preferred_id = resource.instance_name if uses_instance_name else resource.name
+        resource_id = conversion.claim_id(preferred_id, f"{conversion.group_ids[group.name]}-{spec.short_name}")
+        if uses_instance_name and resource_id != preferred_id:
             conversion.block_handover(location, "export-instance-renamed", resource=resource.name, id=resource_id)
         if resource.is_source_address and conversion.handover is not None:
             conversion.error(location, "export-source-address", resource=resource.name)

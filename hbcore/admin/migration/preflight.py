@@ -106,7 +106,12 @@ def export_handover(addresses: Sequence[str]) -> HandoverExport:
         cluster=config.cluster,
         nodes=list(config.nodes),
         witnesses=list(config.witnesses),
-        resources=[MigratedResource(group=key[0], name=key[1], id=id_) for key, id_ in export.resource_ids.items()],
+        resources=[
+            MigratedResource(group=group.name, name=resource.name, instance=resource.instance_name, id=resource_id)
+            for group in config.groups
+            for resource in (*group.resources, *group.disabled)
+            if (resource_id := export.resource_ids.get((group.name, resource.name)))
+        ],
         uses_fencing=export.uses_fencing,
         basis=compute_basis(status),
     )

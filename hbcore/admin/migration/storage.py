@@ -165,7 +165,8 @@ def copy_agent_state(source: Path, target: Path, plan: MigrationPlan, *, to_pace
 
     Agents such as Dummy and exportfs know only from these files that their resource is running.
     """
-    names = dict((r.name, r.id) if to_pacemaker else (r.id, r.name) for r in plan.resources if "/" not in r.name)
+    resources = [resource for resource in plan.resources if "/" not in resource.instance]
+    names = dict((r.instance, r.id) if to_pacemaker else (r.id, r.instance) for r in resources)
     choices = "|".join(map(re.escape, sorted(names, key=len, reverse=True))) or "(?!)"
     # The instance name follows the agent's name, which may be the same: Dummy-Dummy.state.
     pattern = re.compile(rf"(?<![A-Za-z0-9])(?:{choices})(?![A-Za-z0-9])")

@@ -30,10 +30,11 @@ ExportedName = Annotated[
 
 
 class MigratedResource(ApiStruct, frozen=True, kw_only=True):
-    """A resource, by its `group` and `name` in hbcored's status and its `id` in the CIB."""
+    """A resource, by its `group` and `name` in hbcored's status, its OCF `instance` name, and its `id` in the CIB."""
 
     group: str
     name: str
+    instance: str
     id: CibId
 
 

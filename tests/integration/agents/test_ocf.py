@@ -79,7 +79,7 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
         "OCF_RESKEY_CRM_meta_timeout=20000",
         "OCF_RESKEY_device=/dev/sdb1",
         "OCF_RESKEY_options=rw,noatime",
-        "OCF_RESOURCE_INSTANCE=web-data",
+        "OCF_RESOURCE_INSTANCE=hbc3ff6908-tells",  # if a release changes this, an upgrade loses track of running services
         "OCF_RESOURCE_PROVIDER=ours",
         "OCF_RESOURCE_TYPE=tells",
         "args: start",
@@ -134,6 +134,17 @@ async def test_debian_dummy_agent_starts_and_stops(site: AgentSandbox) -> None:
     assert (await run(3, dummy, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
     assert (await run(4, dummy, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK
     assert (await run(5, dummy, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
+
+
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
+async def test_agent_tells_instances_apart_by_their_parameters_and_not_their_names(site: AgentSandbox) -> None:
+    """Names are equal in different groups, and change when a group gets a second resource of the type."""
+    run = site.runner(ocf.DEFAULT_ROOT).run
+    await run(1, Resource("Dummy", "ocf", "heartbeat:Dummy", ("fake=a",)), "start", TIMEOUT_NS)
+    renamed = Resource("ocf:heartbeat:Dummy::fake=a", "ocf", "heartbeat:Dummy", ("fake=a",))
+    namesake = Resource("Dummy", "ocf", "heartbeat:Dummy", ("fake=b",))
+    assert (await run(2, renamed, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
+    assert (await run(3, namesake, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
 
 
 def test_missing_heartbeat_wrapper_resolves_to_its_ocf_agent(site: AgentSandbox) -> None:

@@ -185,19 +185,20 @@ def test_handover_form_neither_manages_nor_fences(tmp_path: Path) -> None:
 def test_handover_is_refused_if_a_probe_could_miss_a_resource(tmp_path: Path) -> None:
     groups = (
         f"{VIP} ocf:heartbeat:anything::binfile=a Filesystem::/dev/sdb::/a Filesystem::/dev/sdc::/b",
-        "node2 10.0.0.101/24 ocf:heartbeat:anything::binfile=b",
+        "node2 10.0.0.101/24 ocf:heartbeat:anything::binfile=b",  # its instance name is its ID
+        "node2 10.0.0.104/24 ocf:heartbeat:3proxy",  # an ID cannot begin with a digit
         "node2 10.0.0.102/24 missing",
         "node2 10.0.0.103/24 ldirectord",
     )
     config_dir = write_cluster(tmp_path, "\n".join(groups), FENCING, ha_cf="bcast eth1")
     (config_dir / "ldirectord.cf").touch()
-    for name in ("anything", "Filesystem"):
+    for name in ("anything", "3proxy", "Filesystem"):
         install_agent(config_dir, name, "echo $OCF_RESOURCE_INSTANCE")
     expected = [
         "ha.cf:4 export-link-omitted",
-        "haresources:2 export-instance-renamed",
-        "haresources:3 export-agent-assumed",
-        "haresources:4 export-ldirectord",
+        "haresources:3 export-instance-renamed",
+        "haresources:4 export-agent-assumed",
+        "haresources:5 export-ldirectord",
     ]
     assert list_problems(export(config_dir, Handover()), Severity.ERROR) == expected
     assert list_problems(export(config_dir), Severity.WARNING) == expected
