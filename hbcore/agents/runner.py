@@ -20,10 +20,11 @@ from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_drop_ins
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, find_unit_name, list_drop_ins
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
+from hbcore.host.services import has_systemd
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
 from hbcore.model.events import UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
@@ -343,6 +344,10 @@ class ResourceRunner:
                 outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
                 return (outcome, "secret-file-unusable", args), None
         result = await self._execute_script(agent, resource, operation, timeout_ns)
+        has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
+        if has_stopped and has_systemd() and (unit := find_unit_name(agent)):
+            if survivors := await self._get_systemd().find_survivors(unit, timeout_s):
+                return survivors, result
         details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result

@@ -4,9 +4,8 @@ Before a unit is started, or once it is found running, a drop-in puts it under t
 disables automatic restarts, and makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop
 resources in group order (systemd.unit(5), Before=). It is removed when the unit is no longer a resource.
 
-The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has a process
-hanging in the kernel. A D-Bus signal is accepted only from systemd, because any local user can send signals on the
-system bus.
+The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has
+processes. A D-Bus signal is accepted only from systemd, because any local user can send signals on the system bus.
 """
 
 from __future__ import annotations
@@ -44,8 +43,10 @@ HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung
 PENDING_POLL_S = 0.2
 MAX_JOB_RESULTS = 64  # results are buffered, because JobRemoved can be processed before the job's path is known
 
+NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
+SURVIVOR_CODES = ("unit-hangs", "unit-survives")  # systemd considers the unit stopped, but its service may be running
 # Errors of GetUnitProcesses that count as "no processes": the unit is not loaded, or systemd is older than 233.
-NO_PROCESS_ERRORS = (f"{SYSTEMD_NAME}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
+NO_PROCESS_ERRORS = (NO_SUCH_UNIT, "org.freedesktop.DBus.Error.UnknownMethod")
 
 QueryRunner = Callable[..., Awaitable[bytes | None]]  # like `hbcore.host.process.run.capture_output`
 UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, message code, arguments
@@ -103,6 +104,18 @@ class SystemdDriver:
         except (OSError, EOFError) as error:
             return error_outcome, "systemd-unreachable", {"unit": unit, "reason": str(error) or type(error).__name__}
 
+    async def find_survivors(self, unit: str, timeout_s: float) -> UnitResult | None:
+        """Return an UNKNOWN result if the unit's service has outlived its stop. None if not, or if systemd cannot tell.
+
+        This is for an init script that passes its stop to systemd, and then succeeds whatever the result.
+        """
+        with contextlib.suppress(DBusError, OSError, EOFError):  # including TimeoutError
+            async with asyncio.timeout(timeout_s):
+                outcome, code, args = await self._status(unit)
+            if code in SURVIVOR_CODES:
+                return outcome, code, args
+        return None
+
     async def remove_drop_ins(self, units: Iterable[str]) -> None:
         """Return units to systemd's control. Errors are ignored, because the next reboot has the same effect."""
         for unit in units:
@@ -120,14 +133,19 @@ class SystemdDriver:
 
     async def _start(self, unit: str) -> UnitResult:
         _, code, args = await self._status(unit)
-        if code == "unit-hangs":
+        if code in SURVIVOR_CODES:
             return OperationOutcome.FAILED, code, args
         await self._install_drop_in(unit)
         return await self._run_job("StartUnit", unit, "start")
 
     async def _stop(self, unit: str) -> UnitResult:
         """Stop a unit and verify its state, because it may have been restarted or may hang after the job."""
-        job_result = await self._run_job("StopUnit", unit, "stop")
+        try:
+            job_result = await self._run_job("StopUnit", unit, "stop")
+        except DBusError as error:
+            if error.type != NO_SUCH_UNIT:  # the answer for an inactive unit whose file is invalid or missing
+                raise
+            job_result = OperationOutcome.OK, "unit-state", {"unit": unit, "state": "inactive"}
         if job_result[0] is not OperationOutcome.OK:
             return job_result
         outcome, code, args = await self._status(unit)
@@ -158,43 +176,45 @@ class SystemdDriver:
             return bool(job_id)
         return outcome is OperationOutcome.UNKNOWN and code == "unit-state"
 
-    async def _read_property(self, unit: str, name: str) -> Any:
+    async def _read_property(self, unit: str, name: str, interface: str = "Unit") -> Any:
         (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "LoadUnit", "s", [unit])
         (reply,) = await self._call(
-            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", name]
+            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.{interface}", name]
         )
         return reply.value
 
     async def _status(self, unit: str) -> UnitResult:
+        """Return the unit's state. An inactive or failed unit is UNKNOWN while its service may still be running."""
         active_state = str(await self._read_property(unit, "ActiveState"))
-        result: UnitResult = (
-            exit_status.classify_unit_state(active_state),
-            "unit-state",
-            {"unit": unit, "state": active_state},
-        )
-        return await self._check_for_hang(unit, result) if result[0] is OperationOutcome.STOPPED else result
+        outcome = exit_status.classify_unit_state(active_state)
+        if outcome is OperationOutcome.STOPPED and (pids := await self._list_pids(unit)):
+            if hung := await _select_hung(pids):
+                return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, hung))}
+            if active_state == "failed" and await self._is_abandoned(unit):
+                return OperationOutcome.UNKNOWN, "unit-survives", {"unit": unit, "pids": ", ".join(map(str, pids))}
+        return outcome, "unit-state", {"unit": unit, "state": active_state}
 
-    async def _check_for_hang(self, unit: str, result: UnitResult) -> UnitResult:
-        """Return UNKNOWN if a process of a stopped unit hangs in the kernel, and otherwise `result`.
+    async def _is_abandoned(self, unit: str) -> bool:
+        """True if a failed service has timed out, or systemd has not seen its main process exit.
 
-        After TimeoutStopSec=, systemd marks a unit as failed, which counts as stopped, even if a process survived
-        SIGKILL.
+        A stop job is "done" even if ExecStop= fails or times out, and what remains is then killed only as far as
+        KillMode= allows (systemd.kill(5)). For an init script, that is nothing. The processes that a crashed service
+        leaves on purpose, such as SSH sessions, do not count.
         """
-        if blocked := await self._find_blocked_pids(unit):
-            await asyncio.sleep(HANG_CONFIRM_S)
-            if hung := blocked & await self._find_blocked_pids(unit):
-                return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, sorted(hung)))}
-        return result
+        if not unit.endswith(".service"):
+            return False
+        if await self._read_property(unit, "Result", "Service") == "timeout":
+            return True
+        return not await self._read_property(unit, "ExecMainExitTimestampMonotonic", "Service")
 
-    async def _find_blocked_pids(self, unit: str) -> set[int]:
-        """Return the PIDs of the unit's processes that are in uninterruptible sleep."""
+    async def _list_pids(self, unit: str) -> list[int]:
         try:
             (processes,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnitProcesses", "s", [unit])
         except DBusError as error:
             if error.type in NO_PROCESS_ERRORS:
-                return set()
+                return []
             raise
-        return {pid for _, pid, _ in processes if orphans.is_uninterruptible(pid)}
+        return sorted(pid for _, pid, _ in processes)
 
     async def _run_job(self, method: str, unit: str, operation: str) -> UnitResult:
         """Queue a job, replacing any conflicting one, and wait for it to finish."""
@@ -322,6 +342,14 @@ class SystemdDriver:
                 del self._job_results[oldest_done]
             self._job_results[job] = asyncio.get_running_loop().create_future()
         return self._job_results[job]
+
+
+async def _select_hung(pids: Iterable[int]) -> list[int]:
+    """Return those of the processes that hang in the kernel, where they survive even SIGKILL."""
+    blocked = list(filter(orphans.is_uninterruptible, pids))
+    if blocked:
+        await asyncio.sleep(HANG_CONFIRM_S)
+    return list(filter(orphans.is_uninterruptible, blocked))
 
 
 async def _call_bus(bus: MessageBus, member: str, argument: str) -> Message:

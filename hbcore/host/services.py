@@ -42,6 +42,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     Attributes:
         name: Its primary name, which differs from the requested one for an alias.
         description: Its Description=.
+        load_state: "loaded", or the reason why systemd cannot start it, such as "masked" or "bad-setting".
         is_active: It is running, starting or stopping.
         is_pending: It is starting or stopping. So is, most of the time, a unit that keeps crashing.
         is_enabled: It starts at boot, and `systemctl disable` prevents that.
@@ -54,6 +55,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
 
     name: str
     description: str
+    load_state: str
     is_active: bool
     is_pending: bool
     is_enabled: bool
@@ -154,6 +156,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
     return SystemdUnit(
         name=name,
         description=description,
+        load_state=load_state,
         is_active=active_state not in ("inactive", "failed"),
         is_pending=active_state in ("activating", "deactivating"),
         is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in dependents),

@@ -1,4 +1,4 @@
-"""Detect that systemd could start a service of an exclusive group on a node that does not own the group."""
+"""Detect units that systemd cannot start, and those of exclusive groups that it could start unasked."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class UnitWarning(Struct, frozen=True):
 
 async def watch_units(groups: Sequence[GroupDef], paths: AgentPaths) -> AsyncIterator[list[UnitWarning]]:
     """Yield the current warnings periodically. Ends at once if there can be none."""
-    while has_systemd() and any(group.exclusive for group in groups):
+    while has_systemd() and any(resource.is_service for group in groups for resource in group.resources):
         warnings = await asyncio.to_thread(lambda: list(_find_warnings(groups, paths)))
         yield warnings
         await sleep_until_tick(RECHECK_INTERVAL_S if warnings else POLL_INTERVAL_S)
@@ -42,10 +42,15 @@ def _find_warnings(groups: Sequence[GroupDef], paths: AgentPaths) -> Iterator[Un
     for group in groups:
         for resource in group.resources:
             activation = activations.get(units.get(resource, ""))
-            if activation is None or not group.exclusive or resource.policy.per_node:
+            if activation is None:
                 continue
-            args = {"group": group.display_name, "unit": activation.unit.name}
-            for starter in (activation.unit, *activation.dependents):
+            unit = activation.unit
+            args = {"group": group.display_name, "unit": unit.name}
+            if unit.load_state != "loaded":
+                yield UnitWarning("alarm-unit-unusable", unit.name, {**args, "state": unit.load_state})
+            if not group.exclusive or resource.policy.per_node:
+                continue
+            for starter in (unit, *activation.dependents):
                 if starter.is_enabled:
                     yield UnitWarning("alarm-unit-enabled", starter.name, {**args, "starter": starter.name})
             for trigger in activation.triggers:

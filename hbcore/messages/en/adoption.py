@@ -12,6 +12,8 @@ MESSAGES = {
     "disable {starter}` on {node}",
     "alarm-unit-triggered": "{starter} can start {unit} on {node}, even if {group} runs on another node. Run "
     "`systemctl disable --now {starter}` on {node}, or add it to the group if the service requires it",
+    "alarm-unit-unusable": "{group} cannot start on {node}, because systemd has not loaded {unit} ({state}). See "
+    "`systemctl status {unit}` on {node}",
     "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",
     "adopt-keeps": "{resource} is running on {nodes}; the copy on {kept} is kept",
     "adopt-keeps-none": "{resource} is running on {nodes}; no copy is kept",

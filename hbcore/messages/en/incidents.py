@@ -79,7 +79,7 @@ MESSAGES: dict[str, str] = {
     "incident-membership": "a membership change is incomplete",
     "incident-secret": "a secret file differs between the nodes",
     "incident-restart": "hbcored on {node} would fail to restart",
-    "incident-unit": "systemd may start a cluster service on {node}",
+    "incident-unit": "a cluster service is misconfigured in systemd on {node}",
     "incident-state-file": "a state file of {node} is unusable",
     "incident-disagreement": "the nodes report conflicting states",
     "incident-node-stopped": "{subject} is offline",

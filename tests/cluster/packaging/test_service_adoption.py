@@ -140,7 +140,9 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     expected = {("alarm-unit-enabled", "queue.service"), ("alarm-unit-triggered", "queue.socket")}
     until(lambda: list_unit_alarms(node2) == expected, 120)
     assert "service-enabled" in node2.run("hbctl doctor --json", check=False)
-    node2.run("systemctl disable --now queue queue.socket")
+    node2.run("systemctl disable --now queue queue.socket && systemctl mask apache2")
+    until(lambda: list_unit_alarms(node2) == {("alarm-unit-unusable", "apache2.service")}, 60)
+    node2.run("systemctl unmask apache2")
     until(lambda: not list_unit_alarms(node2), 60)
 
 

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 import pytest
-from dbus_fast import Message
+from dbus_fast import Message, Variant
 from dbus_fast.aio import MessageBus
 
 from hbcore.agents.lookup import DROP_IN_NAME
@@ -148,7 +148,32 @@ async def test_processes_left_on_purpose_do_not_prevent_stopped_state(units: Sys
 async def test_refusal_includes_the_systemd_error_message(units: SystemdDriver) -> None:
     outcome, code, args = await units.run("no.service", "start", 5)
     assert (outcome, code, args["reason"]) == (OperationOutcome.FAILED, "unit-refused", "Unit no.service not found.")
-    assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.UNKNOWN
+
+
+async def test_unit_that_cannot_be_loaded_is_stopped_if_it_is_inactive(
+    units: SystemdDriver, there: FakeSystemd
+) -> None:
+    assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.OK
+    there.state = "active"
+    assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.FAILED
+
+
+@pytest.mark.parametrize(
+    "properties", [{"Result": Variant("s", "timeout")}, {"ExecMainExitTimestampMonotonic": Variant("t", 0)}]
+)
+async def test_service_that_outlives_its_stop_is_not_stopped(
+    units: SystemdDriver, there: FakeSystemd, properties: dict[str, Variant]
+) -> None:
+    there.state_after_job = "failed"
+    there.processes = [os.getpid()]
+    assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.OK  # left by a main process that has crashed
+    there.service |= properties
+    assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.UNKNOWN
+    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.FAILED
+    assert await units.find_survivors(UNIT, 5) is not None
+    there.processes = []
+    assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.OK
+    assert await units.find_survivors(UNIT, 5) is None
 
 
 async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: FakeSystemd, tmp_path: Path) -> None:

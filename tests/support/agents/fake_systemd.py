@@ -29,6 +29,7 @@ class FakeSystemd:
         own_unit_state: The state of hbcored's own unit: 0 if not loaded, 1 if it has no job, higher if it has one.
         queued_job: The ID of a job that waits to run on the unit, or 0.
         processes: The PIDs that GetUnitProcesses reports.
+        service: The properties of the Service interface.
         calls: The method calls received, each as its name and arguments separated by spaces.
     """
 
@@ -42,6 +43,7 @@ class FakeSystemd:
         self.own_unit_state = 0
         self.queued_job = 0
         self.processes: list[int] = []
+        self.service = {"Result": Variant("s", "signal"), "ExecMainExitTimestampMonotonic": Variant("t", 1)}
         self.calls: list[str] = []
         self._job_count = 0
         bus.add_message_handler(self._handle_message)
@@ -66,6 +68,8 @@ class FakeSystemd:
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.queued_job, "/"])])
             case "Get" if message.body[1] == "Job":
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.own_unit_state - 1, "/"])])
+            case "Get" if message.body[0] == f"{SYSTEMD_NAME}.Service":
+                return Message.new_method_return(message, "v", [self.service[message.body[1]]])
             case "Get":
                 return Message.new_method_return(message, "v", [Variant("s", self.state)])
             case "GetUnitProcesses":
