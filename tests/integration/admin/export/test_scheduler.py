@@ -55,8 +55,6 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
     "together": (THREE_GROUPS, fenced(3, f"{A}: {{runs_with: {C}}}, {B}: {{runs_with: {A}, failback: manual}}"), 3),
     "after": (THREE_GROUPS, fenced(3, f"{A}: {{starts_after: [{B}, {C}]}}"), 3),
     "apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
-    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: [{B}, {C}]}}, {B}: {{never_with: {C}}}"), 3),
-    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
     "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{never_with: {A}, failback: manual}}"), 2),
     "disabled": (
         SAME_NODE,
@@ -74,6 +72,11 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
         "\n  - together: [{agent: fence_apc, plug: 1, password_file: secrets/key}, {agent: fence_apc, plug: 2}]",
         2,
     ),
+}
+# hbcored avoids moves of a never_with group that Pacemaker's scores cause (docs/guide/pacemaker.md).
+DISPLACED_CLUSTERS = {
+    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: [{B}, {C}]}}, {B}: {{never_with: {C}}}"), 3),
+    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
 }
 
 
@@ -204,6 +207,20 @@ def test_valid_test_data_is_placed_alike_or_refused_with_a_reason(
 def test_cluster_is_placed_alike(name: str, tmp_path: Path) -> None:
     groups, yaml, nodes = CLUSTERS[name]
     assert_same_placement(write_cluster(tmp_path, groups, yaml, nodes=nodes), tmp_path)
+
+
+@pytest.mark.parametrize("name", DISPLACED_CLUSTERS)
+def test_displaced_groups_are_spread_alike(name: str, tmp_path: Path) -> None:
+    groups, yaml, nodes = DISPLACED_CLUSTERS[name]
+    config_dir = write_cluster(tmp_path, groups, yaml, nodes=nodes)
+    config = load_config(config_dir).config
+    assert config is not None
+    exported = list(iter_pacemaker_placements(config, export(config_dir), tmp_path))
+    simulated = list(iter_hbcored_placements(config))
+    assert exported[0] == simulated[0]
+    for theirs, ours in zip(exported, simulated, strict=True):
+        assert len(theirs) == len(ours) == len(config.groups)
+        assert len(set(theirs.values())) == len(set(ours.values()))
 
 
 @pytest.mark.parametrize("name", ["preferences", "apart-two-nodes"])
