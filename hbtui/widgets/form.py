@@ -181,7 +181,10 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         options = [(Content(label), choice) for choice, label in labels.items()]
         super().__init__(options, value=value, allow_blank=False, compact=True)
 
-    def on_mount(self) -> None:
+    def on_mount(self, event: events.Mount) -> None:
+        if not self.query(".arrow"):  # it was removed before its parts were mounted, which crashes Select's handler
+            event.prevent_default()
+            return
         self.set_class(get_glyphs(self).ascii, "-ascii")
         for arrow in self.query(".arrow").results(Static):
             arrow.update(get_glyphs(self).expanded)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from msgspec.structs import replace
+from textual.app import App
 
 from hbcore.api.requests.load_balancer import AddServer
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.replication import ConfigFinding
-from hbtui.widgets.form import FormField
+from hbtui.widgets.form import ChoiceInput, FormField
 from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields, validate_ip_address, validate_port
 from screens.dialogs.form import FormDialog
 from screens.dialogs.search import SearchDialog, SearchEntry, rank_entries
@@ -101,3 +104,16 @@ async def test_search_ranks_names_before_descriptions() -> None:
         await tui.app.push_screen(SearchDialog("Agents", entries), chosen.append)
         await tui.press(*"postg", "down", "enter")
         await tui.until(lambda: chosen == ["ocf:heartbeat:pgsql"])
+
+
+async def test_drop_down_list_can_be_removed_at_any_moment_while_it_is_mounted() -> None:
+    app = App[None]()
+    async with app.run_test() as pilot:
+        for iterations in range(12):
+            widget = ChoiceInput(FormField("mode", "Mode"), "auto")
+            app.screen.mount(widget)
+            for __ in range(iterations):
+                await asyncio.sleep(0)
+            await widget.remove()
+        await pilot.pause()
+        assert app.return_code is None

@@ -185,8 +185,7 @@ async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
     async with running_wizard(tmp_path, monkeypatch) as tui:
         wizard = await open_wizard(tui, "a")
         tui.type("/pgsql", "enter")
-        # The page takes the focus after its rows exist, and would take it back from the password.
-        await tui.until(lambda: "arg.pgctl" in wizard.form.rows and wizard.form.has_focus_within)
+        await tui.until(lambda: "arg.pgctl" in wizard.form.rows)
         address, database = wizard.draft.resources
         wizard.form.set_values({"arg.pgctl": "/missing/pg_ctl"})
         wizard.form.focus_field("arg.monitor_password")
