@@ -345,9 +345,9 @@ class ResourceRunner:
                 return (outcome, "secret-file-unusable", args), None
         result = await self._execute_script(agent, resource, operation, timeout_ns)
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
-        if has_stopped and has_systemd() and (unit := find_unit_name(agent)):
-            if survivors := await self._get_systemd().find_survivors(unit, timeout_s):
-                return survivors, result
+        unit = find_unit_name(agent) if has_stopped and has_systemd() else ""
+        if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
+            return survivors, result
         details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result

@@ -45,6 +45,11 @@ EOF
 chmod +x /etc/ha.d/resource.d/worker
 touch /run/worker /srv/queue/data
 """
+BREAK_APACHE_STOP = r"""set -e
+mkdir -p /run/systemd/system/apache2.service.d
+printf '[Service]\nKillMode=none\nExecStop=\nExecStop=/bin/false\n' >/run/systemd/system/apache2.service.d/stop.conf
+systemctl daemon-reload
+"""
 INSTALL_AGENT = """set -e
 install -D /dev/stdin /usr/lib/ocf/resource.d/site/vault <<'EOF'
 #!/bin/sh
@@ -144,6 +149,12 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     until(lambda: list_unit_alarms(node2) == {("alarm-unit-unusable", "apache2.service")}, 60)
     node2.run("systemctl unmask apache2")
     until(lambda: not list_unit_alarms(node2), 60)
+
+    # The init script hides the failure of the unit's stop command.
+    run_hbctl(node1, f"group edit {NET}.100 --exclusive true")
+    node1.run(BREAK_APACHE_STOP)
+    run_hbctl(node1, f"group move {NET}.100 node2", code=1)
+    assert node1.run("pidof apache2") and not read_pid(node2, "apache2")
 
 
 def test_hand_edits_secrets_moves_and_foreign_mounts_are_accounted_for(admin: Workstation) -> None:

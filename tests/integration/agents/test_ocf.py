@@ -79,7 +79,7 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
         "OCF_RESKEY_CRM_meta_timeout=20000",
         "OCF_RESKEY_device=/dev/sdb1",
         "OCF_RESKEY_options=rw,noatime",
-        "OCF_RESOURCE_INSTANCE=hbc3ff6908-tells",  # if a release changes this, an upgrade loses track of running services
+        "OCF_RESOURCE_INSTANCE=hbc3ff6908-tells",  # an upgrade that changes this loses track of running services
         "OCF_RESOURCE_PROVIDER=ours",
         "OCF_RESOURCE_TYPE=tells",
         "args: start",
