@@ -24,6 +24,7 @@ from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_a
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
+from hbcore.agents.search_path import UNREADABLE
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
 from hbcore.model.events import UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
@@ -321,6 +322,8 @@ class ResourceRunner:
             return (error_outcome, "resource-hangs", args), None
         if isinstance(agent, MissingAgent):
             args = {"kind": resource.kind, "path": agent.path or "-"}
+            if agent.code == UNREADABLE:
+                return (error_outcome, UNREADABLE, args), None
             outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
             return (outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import errno
 import os
+import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"  # PATH of scripts, checks and hooks
 MAX_DIR_ENTRIES = 2000
 _MAX_SHEBANG_BYTES = 256  # the kernel reads no more of a #! line (BINPRM_BUF_SIZE)
+UNREADABLE = "script-unreadable"  # its disk has failed, so whether it exists is unknown
+_ABSENT_ERRNOS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG, errno.EACCES, errno.EPERM)
 
 
 def check_executable(path: Path) -> str | None:
@@ -16,17 +20,20 @@ def check_executable(path: Path) -> str | None:
 
     Returns:
         None if it is, and "" if it does not exist or is inaccessible. Otherwise a message code:
-        `script-not-executable`, `script-is-directory`, `script-broken-link` or `script-not-regular`.
+        `script-not-executable`, `script-is-directory`, `script-broken-link`, `script-not-regular` or UNREADABLE.
     """
     try:
-        if not path.exists():
-            return "script-broken-link" if path.is_symlink() else ""
-        if path.is_dir():
-            return "script-is-directory"
-        if not path.is_file():
-            return "script-not-regular"
-    except OSError:
+        mode = path.stat().st_mode
+    except ValueError:  # the path contains a null byte
         return ""
+    except OSError as error:
+        if error.errno not in _ABSENT_ERRNOS:
+            return UNREADABLE
+        return "script-broken-link" if os.path.islink(path) else ""
+    if stat.S_ISDIR(mode):
+        return "script-is-directory"
+    if not stat.S_ISREG(mode):
+        return "script-not-regular"
     return None if os.access(path, os.X_OK) else "script-not-executable"
 
 
@@ -48,7 +55,8 @@ def check_interpreter(path: Path) -> tuple[str, str]:
     interpreter = os.fsdecode(words[0].rstrip(b"\r"))
     if first_line.endswith(b"\r\n"):
         return "script-crlf", interpreter
-    return ("", "") if os.path.exists(interpreter) else ("script-no-interpreter", interpreter)
+    is_missing = not os.path.exists(interpreter) and check_executable(Path(interpreter)) != UNREADABLE
+    return ("script-no-interpreter", interpreter) if is_missing else ("", "")
 
 
 def iter_executables(directory: Path) -> Iterator[str]:

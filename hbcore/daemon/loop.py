@@ -554,6 +554,7 @@ class DaemonLoop:
     def _on_scsi_key_changed(self) -> None:
         """Refresh the host facts, because exclusive groups may start only while the SCSI key is registered."""
         self._tasks.spawn(self._interfaces.refresh())
+        self._fencer.recheck_failed_devices()  # the agents fail their check until this node is unfenced
 
     async def _diagnose_links(self) -> None:
         """Diagnose silent links periodically. This is a separate task because reading the firewall can take seconds."""
@@ -743,7 +744,7 @@ class DaemonLoop:
         """Stop the `respawn` programs and load balancers, then exit. This runs last, after the groups have stopped."""
         await self._respawner.stop()
         await self._directors.stop()
-        if clean:
+        if clean and not self._records.load():  # a group in maintenance keeps its file systems mounted
             self._scsi_key.clear_state()
         self._event_log.save(self._runtime / EVENTS_FILE)
         self._pipe.send(protocol.DaemonExiting(clean))
@@ -785,6 +786,7 @@ class DaemonLoop:
 
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices
+        self._inputs.missing_disks = self._interfaces.missing_disks
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.is_disk_full = self._disk.is_full
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified

@@ -168,7 +168,7 @@ def _add_fence_device_alarms(state: EngineState, inputs: StatusInputs, alarm: Ra
 
 
 def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
-    """Raise the alarms about secrets, shares, interfaces and state files."""
+    """Raise the alarms about secrets, shares, disks, interfaces and state files."""
     for name, paths in inputs.differing_secrets.items():
         if paths:
             alarm("alarm-secret-differs", name, node=state.node_name, peer=name, paths=abbreviate_names(paths))
@@ -181,6 +181,9 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
             directory=mount.directory,
             node=state.node_name,
         )
+    for mount in inputs.missing_disks:
+        args = {"group": mount.group.display_name, "device": mount.device, "node": state.node_name}
+        alarm("alarm-disk-missing", mount.group.name, **args)
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:

@@ -60,6 +60,7 @@ class StatusInputs(Struct):
     unit_warnings: list[UnitWarning] = field(default_factory=list)
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
+    missing_disks: tuple[Mount, ...] = ()  # InterfaceMonitor.missing_disks
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
     peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
     damaged_files: list[QuarantinedFile] = field(default_factory=list)

@@ -74,7 +74,6 @@ class Fencer:
         self.results = dict.fromkeys(devices, FenceResult())
         self._step = step
         self._spawn = spawn
-        self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
@@ -88,7 +87,6 @@ class Fencer:
         if set(devices) - self.results.keys():
             self._check_due.set()
         self.results = {device: self.results.get(device, FenceResult()) for device in devices}
-        self._off_failed.intersection_update(devices)
 
     def recheck_failed_devices(self) -> None:
         """Check the devices at once if any is failing, because the fault may just have been repaired."""
@@ -124,7 +122,7 @@ class Fencer:
             self._check_due.clear()
             for device in list(self.results):
                 code, output = await run_fence_agent(device, "monitor")
-                if not code and device in self._off_failed:  # `monitor` does not check the node's port
+                if not code:  # `monitor` does not check the node's port
                     code, output = await run_fence_agent(device, "status")
                     code = 0 if code == EXIT_OFF else code
                 self._record(device, output if code else "")
@@ -195,9 +193,7 @@ class Fencer:
             error = await fence_device(device)
             self._record(device, error)
             if not error:
-                self._off_failed.discard(device)
                 break
-            self._off_failed.add(device)
         return error
 
 

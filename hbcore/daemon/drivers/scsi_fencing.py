@@ -79,6 +79,9 @@ class ScsiKeyMonitor:
         with contextlib.suppress(OSError, ValueError):
             # There is no entry if the configured key has changed.
             self._generations = dict(json.loads(self._state_file.read_text()).get(f"{self._key:x}", {}))
+        # A key outlives a reboot, but the files without which the agent cannot fence do not. Neither may the paths to
+        # the disk that the key was registered for. Pacemaker also unfences a node whenever it joins.
+        self._needs_unfencing = not self._generations.keys() >= set(self._disks)
 
     async def start(self) -> None:
         """Start the first poll and wait briefly, so that its result is normally known before groups are evaluated."""
@@ -121,15 +124,21 @@ class ScsiKeyMonitor:
                     self._on_fenced(disk)
                     reboot()
             error = ""
-            if any(self._key not in registered.keys for registered in registrations.values()):
+            if self._needs_unfencing or not self._is_registered(registrations):
                 code, output = await run_fence_agent(self._device, "on")
                 registrations = await self._read_registrations()
-                if any(self._key not in registered.keys for registered in registrations.values()):
-                    error = output if code else coded("disk-key-unregistered")
+                self._needs_unfencing = code != 0
+                if code:
+                    error = output
+                elif not self._is_registered(registrations):
+                    error = coded("disk-key-unregistered")
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
             self._error = error
         except OSError as error:
             self._error = f"{error.filename}: {error.strerror}"
+
+    def _is_registered(self, registrations: dict[str, RegisteredKeys]) -> bool:
+        return all(self._key in registered.keys for registered in registrations.values())
 
     async def _read_registrations(self) -> dict[str, RegisteredKeys]:
         """Return the registered keys by disk. Raises OSError if a disk cannot be read."""

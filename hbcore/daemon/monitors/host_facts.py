@@ -7,6 +7,7 @@ changed.
 from __future__ import annotations
 
 import functools
+import os
 from collections.abc import Callable, Collection, Iterable
 from ipaddress import ip_address
 from pathlib import Path
@@ -15,9 +16,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.agents.lookup import MissingAgent, find_agent
-from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
+from hbcore.config.mounts import Mount, is_opaque_storage, is_writable_local_mount
 from hbcore.daemon.agent_paths import build_agent_paths
-from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SCRIPT_MISSING, SECRET_MISSING
+from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SBD_STOPPED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.storage.secret_files import read_secret
@@ -52,6 +53,7 @@ def gather(
     *,
     disk_locked: bool = False,
     lacks_key: bool = False,
+    lacks_sbd: bool = False,
     held_groups: Collection[str] = (),
 ) -> HostNetworkFacts:
     """Derive the facts about all groups from a snapshot of the host's interfaces.
@@ -64,6 +66,7 @@ def gather(
         disk_locked: This node may not write to the shared disks (`hbcore.daemon.drivers.scsi_fencing`), which blocks
             exclusive groups.
         lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
+        lacks_sbd: This node is fenced through sbd, which is not running. That blocks exclusive groups.
         held_groups: See `ConfigFollower.held_groups`.
     """
     groups = []
@@ -77,6 +80,8 @@ def gather(
             environment = replace(environment, problem=EDITED_HERE)
         if is_locked and not environment.problem:
             environment = replace(environment, problem=DISK_LOCKED)
+        if lacks_sbd and group.exclusive and not environment.problem:
+            environment = replace(environment, problem=SBD_STOPPED)
         groups.append(environment)
         placements += group_placements
     interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
@@ -87,6 +92,24 @@ def gather(
 def _may_use_shared_disk(group: GroupDef) -> bool:
     has_storage = any(is_writable_local_mount(item) or is_opaque_storage(item) for item in group.resources)
     return has_storage and not group.drbd_resources
+
+
+def find_missing_disks(groups: Iterable[GroupDef], node: str) -> tuple[Mount, ...]:
+    """Return the mounts that would fail on `node`, this host, because it lacks their block device.
+
+    A device is expected only if no earlier resource or other group can create it, as LVM, iSCSI and DRBD do.
+    """
+    missing = []
+    for group in groups:
+        if node not in group.prefer or group.runs_with or group.starts_after:
+            continue
+        for resource in (item for item in group.resources if item.is_service):
+            if resource.filesystem is None:
+                break
+            mount = Mount(group, *resource.filesystem)
+            if mount.path.startswith("/dev/") and not os.path.exists(mount.path):
+                missing.append(mount)
+    return tuple(missing)
 
 
 def bind_addresses(config: ClusterConfig, group: GroupDef, host: InterfaceTable) -> list[AddressBinding]:

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from hbcore.config.mounts import Mount
 from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
@@ -19,6 +20,7 @@ from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import AddressEvent, InterfaceEvent
+from hbcore.host.sbd import SbdProcess
 from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.effects import LogEvent
@@ -33,6 +35,7 @@ class InterfaceMonitor:
     Attributes:
         local_ips: This host's own addresses by interface, as of the last refresh.
         missing_devices: The configured interfaces that are missing, as of the last refresh; see `HostNetworkFacts`.
+        missing_disks: The result of `host_facts.find_missing_disks`, as of the last refresh.
     """
 
     def __init__(
@@ -65,6 +68,8 @@ class InterfaceMonitor:
         """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
+        self.missing_disks: tuple[Mount, ...] = ()
+        self._sbd = SbdProcess()
         self._config_dir = config_dir
         self._assignment = assignment
         self._engine = engine
@@ -106,7 +111,9 @@ class InterfaceMonitor:
         definitions = self._engine.definitions
         self._arp.local_macs = host.macs
         registered = config.storage_fenced_nodes
-        lacks_key = bool(registered) and self._engine.state.node_name not in registered
+        node = self._engine.state.node_name
+        lacks_key = bool(registered) and node not in registered
+        uses_sbd = any(device.node == node and device.agent == "fence_sbd" for device in config.fencing)
         facts = host_facts.gather(
             config,
             definitions,
@@ -114,10 +121,12 @@ class InterfaceMonitor:
             self._config_dir,
             disk_locked=self._is_disk_locked(),
             lacks_key=lacks_key,
+            lacks_sbd=uses_sbd and not self._sbd.is_running(),
             held_groups=self._get_held_groups(),
         )
         event = facts.event
         self.local_ips = facts.local_ips
+        self.missing_disks = host_facts.find_missing_disks(config.groups, node)
         self._devices = frozenset([link.device for link in config.links] + [g.device for g in event.groups])
         self._devices |= {host.get_device_name(placement.ifindex) for placement in facts.placements}
         watched: dict[str, list[str]] = {}

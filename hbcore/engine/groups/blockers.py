@@ -67,6 +67,7 @@ class Blocker(StrEnum):
 # Codes reported in GroupEnvironment.problem.
 DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason to stop the group
 EDITED_HERE = "edited-here"  # hbcored started with an uncommitted edit of the exclusive group
+SBD_STOPPED = "sbd-stopped"  # fence_sbd would report success without resetting this node, so a running group moves
 SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
 SECRET_MISSING = "secret-missing-here"  # the daemon remembers the last value for a running group
 

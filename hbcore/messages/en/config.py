@@ -566,6 +566,7 @@ HOST_CHECKS = {
     "script-not-executable": "script {path} is not executable: chmod 755 {path}",
     "script-is-directory": "{path} is a directory: replace it with the script {kind}",
     "script-broken-link": "{path} is a broken symbolic link: point it to the script {kind}",
+    "script-unreadable": "{path} cannot be read: check the disk that holds it",
     "script-not-regular": "{path} is not a regular file: replace it with the script {kind}",
     "fast-needs-realtime": "profile fast requires real-time scheduling, which this system denies: start hbcored as "
     "root or with CAP_SYS_NICE (a cgroup also needs a real-time budget), or use `profile: standard`",

@@ -141,6 +141,7 @@ MESSAGES: dict[str, str] = {
     "cause-start-failed-here": "resource failure",
     "cause-start-not-ready": "interface missing",
     "cause-secret-missing-here": "secret file unusable",
+    "cause-sbd-stopped": "sbd not running",
     "cause-script-missing-here": "script missing",
     "cause-unlisted": "may still be running on a removed node",
     "cause-unprobed": "state unknown on another node",
@@ -191,6 +192,7 @@ MESSAGES: dict[str, str] = {
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
     "why-config-differs": "the nodes do not have the same definition of it yet: see the alarms in `hbctl status`",
+    "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node: start sbd there",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl config check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl config check`",
     "why-disk-locked": "{node} has no write access to the shared disk: see the alarms in `hbctl status`, or "
@@ -631,6 +633,7 @@ MESSAGES: dict[str, str] = {
     "was interrupted, repeat the `hbctl node` command or run `hbctl node cancel`",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
+    "alarm-disk-missing": "{device} is not present on {node}, so {group} cannot start there",
     "alarm-disk-lock": "{node} has no write access to the shared disk, so it cannot start exclusive groups: {error}. "
     "Retrying continuously",
     "disk-fenced": "another node lost contact with {node} and revoked its access to {disk} (storage fencing). "

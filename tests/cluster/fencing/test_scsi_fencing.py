@@ -142,6 +142,24 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
         assert not ownership["two_owners"], ownership["conflicts"]
 
 
+def test_rebooted_node_can_fence_although_its_key_was_still_registered(tmp_path: Path) -> None:
+    def wait_until_unfenced() -> None:
+        until(lambda: machines.run("two", "test -s /run/hbcore/disk-keys && echo yes").strip() == "yes", 60)
+
+    start = LOAD_SOFTDOG + ATTACH_DISKS + START
+    fencing = f"fencing: {{one: {SCSI_DEVICE}, two: {SCSI_DEVICE}}}\n"
+    with running_cluster(tmp_path, start, fencing=fencing) as machines:
+        wait_until_unfenced()
+        machines.power_on("two")
+        contacts = machines.event_codes("two").count("peer-two-way")
+        machines.run("two", start)
+        until(lambda: machines.event_codes("two").count("peer-two-way") > contacts, 60)
+        wait_until_unfenced()
+        machines.power_off("one")
+        machines.wait_served("two", 60)
+        until(lambda: machines.run("two", WRITE).strip() == "2", 30)
+
+
 def test_adding_scsi_fencing_to_a_running_cluster_never_locks_out_the_owner(tmp_path: Path) -> None:
     def add_device(node: str) -> None:
         output = try_to_add_device(node)

@@ -1,7 +1,9 @@
-"""Test the checks that keep a new SCSI reservation from locking out a node."""
+"""Test the checks that a node can use its shared disks, and can be fenced through them."""
 
 from __future__ import annotations
 
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -13,8 +15,9 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import ListFenceDevices
 from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import host_facts
-from hbcore.engine.groups.blockers import DISK_LOCKED
+from hbcore.engine.groups.blockers import DISK_LOCKED, SBD_STOPPED
 from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.sbd import MAIN_PROCESS_TITLE, SbdProcess
 from tests.support.api.hbctl import ServerThread, runtime, served
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
@@ -65,3 +68,31 @@ def test_node_without_a_key_blocks_only_the_groups_with_storage(tmp_path: Path) 
     config = parse_draft({"ha.cf": FILES["ha.cf"].encode(), "haresources": haresources})
     facts = host_facts.gather(config, config.groups, InterfaceTable([], [], frozenset(), 0), tmp_path, lacks_key=True)
     assert [group.problem for group in facts.event.groups] == [DISK_LOCKED, ""]
+
+
+def test_exclusive_groups_are_blocked_unless_sbd_runs(tmp_path: Path) -> None:
+    (tmp_path / "resource.d").mkdir()
+    for name in ("db", "nginx"):
+        (tmp_path / "resource.d" / name).symlink_to("/bin/true")
+    config = parse_draft({"ha.cf": FILES["ha.cf"].encode(), "haresources": b"node1 db\nnode1 nginx\n"})
+    sbd = SbdProcess()
+
+    def list_problems() -> list[str]:
+        host = InterfaceTable([], [], frozenset(), 0)
+        facts = host_facts.gather(config, config.groups, host, tmp_path, lacks_sbd=not sbd.is_running())
+        return [group.problem for group in facts.event.groups]
+
+    program = shutil.copy("/bin/sh", tmp_path / "sbd")
+    argv = [MAIN_PROCESS_TITLE, "-c", "echo; read -r line"]
+    with subprocess.Popen(argv, executable=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None and process.stdout.readline()
+        assert list_problems() == ["", ""]
+    assert list_problems() == [SBD_STOPPED, ""]
+
+
+def test_absent_disk_is_reported_unless_an_earlier_resource_can_create_it() -> None:
+    haresources = b"""node1 192.168.100.100 Filesystem::/dev/null::/a::ext4 Filesystem::/dev/absent::/b::ext4
+node1 192.168.100.101 LVM::data Filesystem::/dev/data/db::/c::ext4
+"""
+    config = parse_draft({"ha.cf": FILES["ha.cf"].encode(), "haresources": haresources})
+    assert [mount.device for mount in host_facts.find_missing_disks(config.groups, "node2")] == ["/dev/absent"]

@@ -115,6 +115,17 @@ async def test_missing_script_has_a_distinct_outcome_for_each_operation(place: R
     assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
 
 
+async def test_script_on_a_failed_disk_is_not_taken_for_a_missing_one(place: RunnerSandbox) -> None:
+    """The directory of a process that has exited is unreadable without any privileges, as a failed disk is."""
+    process = await asyncio.create_subprocess_exec("cat", stdin=asyncio.subprocess.PIPE)
+    directory = os.open(f"/proc/{process.pid}", os.O_RDONLY)
+    await process.communicate(b"\n")
+    (place.resource_d / "db").symlink_to(f"/proc/self/fd/{directory}/db")
+    result = await place.runner.run(1, Resource("db", "script", "db"), "status", TIMEOUT_NS)
+    os.close(directory)
+    assert result.outcome is OperationOutcome.UNKNOWN
+
+
 async def test_start_succeeds_when_runtime_files_cannot_be_written(place: RunnerSandbox) -> None:
     """The runtime directory may have been emptied, or its disk may be full."""
     httpd = place.add_script("httpd", "echo up")

@@ -146,7 +146,10 @@ async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
     assert len(fencer.results) == 1
 
 
-async def test_failed_device_is_checked_again_on_request(bin: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_device_with_a_wrong_port_fails_its_check_until_repaired(
+    bin: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_agent(bin, status=1)  # "monitor" succeeds
     monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
     device = FenceDevice("node1", "fence_a")
     fencer = fencing.Fencer((device,), lambda *events: None, lambda job: None)

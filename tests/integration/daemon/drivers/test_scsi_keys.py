@@ -50,3 +50,22 @@ async def test_new_disks_are_registered_but_a_new_key_hides_no_fence(
     configure("/dev/sda", "2")
     with pytest.raises(RebootError):
         await asyncio.wait_for(watch, 60)
+
+
+async def test_node_is_unfenced_once_per_boot_although_its_key_is_registered(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    actions = []
+
+    async def run_agent(device: FenceDevice, action: str) -> tuple[int, str]:
+        actions.append(action)
+        return 0, ""
+
+    monkeypatch.setattr(scsi_reservations, "read_keys", lambda disk: RegisteredKeys(1, frozenset([1])))
+    monkeypatch.setattr(scsi_fencing, "run_fence_agent", run_agent)
+    devices = [FenceDevice("node1", "fence_scsi", (("devices", "/dev/sda"), ("key", "1")))]
+    for _ in ("boot", "reload"):
+        monitor = scsi_fencing.ScsiKeyMonitor(devices, "node1", tmp_path / "keys", lambda: None, lambda disk: None)
+        await monitor.start()
+        await async_until(lambda: not monitor.error)  # noqa: B023
+        assert actions == ["on"]
