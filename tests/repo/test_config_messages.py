@@ -36,6 +36,7 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "script-is-directory": {"kind", "path"},
     "script-broken-link": {"kind", "path"},
     "script-not-regular": {"kind", "path"},
+    "script-unreadable": {"path"},
     "script-crlf": {"kind", "path"},
     "script-no-interpreter": {"kind", "path", "interpreter"},
     "deadtime-twice-keepalive": {"deadtime", "keepalive", "min_deadtime", "max_keepalive"},
