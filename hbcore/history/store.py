@@ -206,7 +206,9 @@ class HistoryStore:
 
     def _open_segment(self, now: float) -> Path:
         self._close_segment()
-        self._directory.mkdir(mode=0o750, parents=True, exist_ok=True)
+        # A user who could open the state directory could hold its lock, and so block the writes of hbcored's state.
+        self._directory.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
+        self._directory.mkdir(mode=0o750, exist_ok=True)
         _prune_segments(self._directory, now, quota.get_quota_bytes(self._directory.parent, quota.HISTORY_DIR))
         path = self._directory / f"{int(now * 1000):013d}"
         self._fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)

@@ -1,4 +1,4 @@
-"""List processes and find the owners of UDP ports by reading /proc.
+"""List processes and mounts, and find the owners of UDP ports, by reading /proc.
 
 Every read is limited in size, and anything unreadable is skipped. The `root` argument is the directory that contains
 `proc`.
@@ -10,8 +10,28 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from msgspec import Struct
+
 ROOT = Path("/")
 MAX_PIDS = 20_000
+MAX_MOUNTINFO_BYTES = 16 << 20
+
+
+class MountEntry(Struct, frozen=True):
+    """A mounted file system. The kernel writes a space, tab, newline or backslash in a name as an octal escape."""
+
+    directory: str
+    fstype: str
+    source: str
+
+
+def list_mounts(root: Path = ROOT) -> Iterator[MountEntry]:
+    """Yield the mounts in proc_pid_mountinfo(5), without accessing them. A later one covers an earlier one."""
+    # With FUSE, any user can choose the names, so only the kernel's separators count, and no other whitespace.
+    for line in read_text(root / "proc/self/mountinfo", MAX_MOUNTINFO_BYTES).split("\n"):
+        mount, _, filesystem = (part.split(" ") for part in line.partition(" - "))
+        if len(mount) > 4 and len(filesystem) > 1:
+            yield MountEntry(mount[4], filesystem[0], filesystem[1])
 
 
 def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:

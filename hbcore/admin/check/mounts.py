@@ -11,7 +11,7 @@ from pathlib import Path
 
 from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, Mount, is_network_share, iter_mounts, to_device_path
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.host.procfs import read_text
+from hbcore.host.procfs import list_mounts, read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 FSTAB = Path("/etc/fstab")
@@ -121,12 +121,7 @@ def list_supported_fstypes(
     return fstypes | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
 
 
-def list_mount_points(proc: Path = Path("/proc")) -> set[str]:
-    """Return the current mount points from proc_pid_mountinfo(5), without accessing them."""
-    return {line.split()[4] for line in read_text(proc / "self/mountinfo").splitlines()}
-
-
-def find_other_device(device: str, directory: str, proc: Path = Path("/proc")) -> str:
+def find_other_device(device: str, directory: str) -> str:
     """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
 
     The Filesystem agent of Debian 12 reports any mount on its directory as running.
@@ -134,13 +129,13 @@ def find_other_device(device: str, directory: str, proc: Path = Path("/proc")) -
     directory = os.path.normpath(directory)
     if not is_network_share(device):  # resolving the mount point of a share may hang
         directory = os.path.realpath(directory)
-    lines = [line for line in read_text(proc / "self/mountinfo").splitlines() if line.split()[4] == directory]
-    if not lines:
+    mounted = {entry.directory: entry for entry in list_mounts()}.get(directory)
+    if mounted is None:
         return ""
-    fstype, source, *_ = lines[-1].partition(" - ")[2].split()  # the last mount covers the others
+    source = mounted.source
     path = Path(to_device_path(device))
     if is_network_share(device):
-        return "" if is_network_share(source) or fstype == "autofs" else source
+        return "" if is_network_share(source) or mounted.fstype == "autofs" else source
     if not path.is_block_device():
         return source if path.is_relative_to("/dev") and not path.exists() else ""
     if not Path(source).is_block_device():

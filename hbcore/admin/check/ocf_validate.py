@@ -18,13 +18,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.check.mounts import list_mount_points
 from hbcore.agents import ocf, output
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, ResolvedAgent, find_agent
 from hbcore.agents.script import ScriptRun, build_environment
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport, shorten
+from hbcore.host.procfs import list_mounts
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
 
@@ -52,7 +52,8 @@ def validate_ocf_resources(
 async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collection[Resource]) -> tuple[Problem, ...]:
     search_paths = AgentPaths(config_dir)
     semaphore = asyncio.Semaphore(MAX_CONCURRENCY)
-    unmounted = {mount.directory for mount in iter_mounts(config.groups) if mount.directory} - list_mount_points()
+    unmounted = {mount.directory for mount in iter_mounts(config.groups) if mount.directory}
+    unmounted -= {entry.directory for entry in list_mounts()}
     findings = ProblemReport("haresources")
     with tempfile.TemporaryDirectory() as temp_dir:
         env = build_environment(os.uname().nodename.lower(), config_dir, {})

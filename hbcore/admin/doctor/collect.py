@@ -43,7 +43,7 @@ from hbcore.config.load import CONFIG_FILES, load_config, parse_draft
 from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
-from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_processes, read_text
+from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_mounts, list_processes, read_text
 from hbcore.host.services import (
     has_runlevel_link,
     has_systemd,
@@ -283,7 +283,7 @@ def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFi
 
     A subprocess lists the files, because the server of a network share may hang.
     """
-    mount_points = {line.split()[4] for line in read_text(root / "proc/self/mountinfo").splitlines()}
+    mount_points = {entry.directory for entry in list_mounts(root)}
     for mount in iter_mounts(config.groups):
         if mount.directory in mount_points:
             uid_lines = capture_output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])

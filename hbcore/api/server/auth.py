@@ -6,6 +6,7 @@ other users are denied. Nothing that the client sends affects the result.
 
 from __future__ import annotations
 
+import contextlib
 import grp
 import os
 import socket
@@ -61,7 +62,7 @@ def read_credentials(sock: socket.socket) -> CallerCredentials:
     return CallerCredentials(
         pid,
         uid,
-        frozenset({gid, *_read_supplementary_gids(sock, pid)}),
+        frozenset({gid, *_read_supplementary_gids(sock)}),
         login_uid,
         _lookup_username(uid if login_uid is None else login_uid),
     )
@@ -74,17 +75,18 @@ def resolve_role(caller: CallerCredentials, roles_by_gid: Mapping[int, Role]) ->
     return next((role for gid, role in roles_by_gid.items() if gid in caller.gids), None)
 
 
-def _read_supplementary_gids(sock: socket.socket, pid: int) -> list[int]:
-    """Return the caller's supplementary groups at connect(), or its current ones if it has too many."""
-    try:
+def _read_supplementary_gids(sock: socket.socket) -> list[int]:
+    """Return the caller's supplementary groups at connect(). /proc is no substitute: the PID may have been reused."""
+    with contextlib.suppress(OSError):
         return list(array("I", sock.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_SOCKOPT_BYTES)))
-    except OSError:
-        pass
-    try:
-        lines = Path(f"/proc/{pid}/status").read_text().splitlines()
-        return [int(gid) for line in lines if line.startswith("Groups:") for gid in line.split()[1:]]
-    except (OSError, ValueError):
+
+    import ctypes  # only a caller with more groups than Python's buffer holds needs it
+
+    gids = (ctypes.c_uint32 * os.sysconf("SC_NGROUPS_MAX"))()
+    size = ctypes.c_uint32(ctypes.sizeof(gids))
+    if ctypes.CDLL(None).getsockopt(sock.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS, gids, ctypes.byref(size)):
         return []
+    return gids[: size.value // ctypes.sizeof(ctypes.c_uint32)]
 
 
 def _read_login_uid(pid: int) -> int | None:

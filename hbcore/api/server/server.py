@@ -25,6 +25,7 @@ from hbcore.api.schema.protocol import RpcError, RpcResponse
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import auth, listener
 from hbcore.api.server.auth import CallerCredentials
+from hbcore.api.server.client_socket import ClientSocket, close_listener
 from hbcore.api.server.connection import ClientConnection, StatusCache
 from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.listener import accept
@@ -118,7 +119,7 @@ class ApiServer:
                 raise error
             with contextlib.suppress(ControlError, OSError):  # try again after the next check
                 self._server_sock = self._listen()
-                sock.close()
+                close_listener(sock)
                 sock = self._server_sock
 
     async def _await_deletion(self) -> None:
@@ -148,7 +149,7 @@ class ApiServer:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         if self._server_sock is not None:
-            self._server_sock.close()
+            close_listener(self._server_sock)
             listener.remove_socket(self.path, self._inode)
 
     def publish_status(self, status: ClusterStatus) -> None:
@@ -179,7 +180,8 @@ class ApiServer:
         """
         while True:
             try:
-                sock, _ = await accept(server_sock)
+                accepted, _ = await accept(server_sock)
+                sock = ClientSocket(accepted)
                 async with self._fair_queue:
                     admitted = self._admit_client(sock)
                 if admitted is not None:

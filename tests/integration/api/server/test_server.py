@@ -12,6 +12,7 @@ import os
 import shutil
 import socket
 import stat
+import struct
 import subprocess
 import tempfile
 import time
@@ -269,18 +270,53 @@ async def test_actor_uid_comes_from_the_kernel_and_client_fields_are_sanitized(
 
 @pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
 @pytest.mark.parametrize("count", [0, 1, 200, 300])
-async def test_credentials_include_all_supplementary_groups(path: Path, count: int) -> None:
+async def test_credentials_are_those_at_connect_with_all_groups(path: Path, count: int) -> None:
     groups = list(range(70_000, 70_000 + count))
     with listen(path, ()) as sock:
         path.chmod(0o666)
-        child = asyncio.create_task(_probe_as_user(65534, groups, path))
-        loop = asyncio.get_running_loop()
-        accepted, _ = await loop.sock_accept(sock)
+        source = "import socket, sys; socket.socket(socket.AF_UNIX).connect(sys.argv[1])"
+        child = await asyncio.create_subprocess_exec(
+            "/usr/bin/python3", "-I", "-c", source, path, user=65534, group=65534, extra_groups=groups
+        )
+        assert await child.wait() == 0  # another process could now have its PID
+        accepted, _ = sock.accept()
         with accepted:
             credentials = auth.read_credentials(accepted)
-            accepted.sendall(b'{"error":1}\n')
-        await child
     assert credentials.gids == {65534, *groups} and credentials.uid == 65534 and credentials.name == "nobody"
+
+
+@pytest.mark.parametrize("flags", [0, socket.MSG_OOB], ids=["in-band", "out-of-band"])
+@pytest.mark.parametrize("is_accepted", [True, False], ids=["accepted", "in-backlog"])
+async def test_client_cannot_block_the_server_with_a_lingering_socket(
+    cluster: FakeBackend, path: Path, flags: int, is_accepted: bool
+) -> None:
+    linger_s = 30
+    api_server = ApiServer(cluster, path)
+    await api_server.start()
+    started = time.monotonic()
+    with socket.create_server(("127.0.0.1", 0)) as sink, socket.socket(socket.AF_UNIX) as client:
+        client.connect(str(path))
+        client.setblocking(False)
+        with socket.create_connection(sink.getsockname()) as lingering:
+            lingering.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, linger_s))
+            with contextlib.suppress(BlockingIOError):
+                while True:
+                    lingering.send(bytes(65536), socket.MSG_DONTWAIT)
+            client.send(b"\n")
+            try:
+                client.sendmsg(
+                    [b"\n"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", lingering.fileno()))], flags
+                )
+            except OSError:
+                sink.close()
+                await api_server.close()
+                pytest.skip("this kernel has no out-of-band data on Unix sockets")
+        if is_accepted:
+            async with asyncio.timeout(linger_s / 2):
+                while await asyncio.get_running_loop().sock_recv(client, 4096):  # until it is disconnected
+                    pass
+        await api_server.close()
+    assert time.monotonic() - started < linger_s / 2
 
 
 def test_credentials_identify_the_peer_process() -> None:
