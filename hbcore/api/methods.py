@@ -90,8 +90,8 @@ METHODS: dict[str, MethodSpec] = {
     "agents": MethodSpec(AgentsParams, list[str], "viewer"),
     "agent": MethodSpec(AgentParams, AgentDetails, "viewer"),
     "plan": MethodSpec(Action, ActionPlan, "viewer"),
-    "wait": MethodSpec(SettleParams, SettleResult, "viewer"),
     "act": MethodSpec(Action, ActionResponse, "operator"),
+    "wait": MethodSpec(SettleParams, SettleResult, "operator"),  # with Pacemaker, it completes a move in the CIB
     "fence-peer": MethodSpec(ExclusionParams, ExclusionAnswer, "admin"),  # it can cause the peer to be fenced
     "journal": MethodSpec(JournalParams, JournalExcerpt, "admin"),  # a service may log its users' data
     # These require the admin role, because the configuration may contain passwords.

@@ -349,11 +349,9 @@ class ClientConnection:
     async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
         """Handle a request for a slow method (ASYNC_METHODS) and send the response.
 
-        Clients with the viewer role may run only a few such requests at a time, and wait otherwise. Waiting for an
-        action to finish is exempt from that limit.
+        Clients with the viewer role may run only a few such requests at a time, and wait otherwise.
         """
-        is_throttled = self.role == "viewer" and request.method != "wait"
-        async with self._fair_queue.viewer_slots if is_throttled else contextlib.nullcontext():
+        async with self._fair_queue.viewer_slots if self.role == "viewer" else contextlib.nullcontext():
             await self._call_and_respond(request, params)
 
     async def _call_and_respond(self, request: RpcRequest, params: ApiStruct) -> None:

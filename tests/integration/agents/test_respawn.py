@@ -82,6 +82,13 @@ async def test_exit_code_100_prevents_restart(tmp_path: Path) -> None:
     assert harness.codes() == ["respawn-started", "respawn-disabled"]
 
 
+async def test_events_mask_passwords_in_arguments_and_output(tmp_path: Path) -> None:
+    harness = SupervisorHarness(tmp_path, "trap 'exit 100' EXIT; echo password=hunter2")
+    await asyncio.wait_for(harness.task, 60)
+    assert harness.codes() == ["respawn-started", "respawn-disabled"]
+    assert "hunter2" not in repr(harness.told)
+
+
 async def test_programs_are_stopped_one_at_a_time_in_reverse_order(tmp_path: Path) -> None:
     def line(name: str) -> str:
         end = f"trap 'sleep 0.3; echo {name} >>{tmp_path}/order; exit 0' TERM"
