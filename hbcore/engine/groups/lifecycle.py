@@ -889,10 +889,11 @@ class GroupLifecycle:
         """True if a resource whose agent is not installed counts as stopped, as it does in Pacemaker.
 
         That requires the results of the other probes. If any part of the group is here, the resource may be running.
+        A probe that has only failed does not count, or the stop that settles it would never begin.
         """
-        if entry.record is not None or self.busy:
+        if entry.record is not None or self.busy or any(other.has_timed_out for other in self.resources):
             return False
-        return not any(other.has_timed_out or (other.record and not other.is_shared) for other in self.resources)
+        return all(other.is_shared or other.record in (None, RecordStage.SUSPECTED) for other in self.resources)
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         if entry.is_unprobed and self.phase not in ACTIVE_PHASES:  # it is probed again after the stop

@@ -505,6 +505,15 @@ def test_missing_agent_blocks_the_other_nodes_only_if_a_part_of_the_group_is_fou
     assert (c.hosts, c.fenced) == (hosts, 0)
 
 
+def test_missing_agent_does_not_block_the_other_nodes_after_another_probe_has_failed(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.second.agents[DISK] = AgentBehavior(failing=STATUS)
+    c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
+    c.boot(15)
+    assert (c.hosts, c.fenced) == (["node1"], 0)
+    assert "node2 stop disk" in c.operations
+
+
 def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
