@@ -32,7 +32,7 @@ from hbcore.engine.groups.lifecycle import (
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, restart
-from hbcore.engine.policy import delayed_takeover, eligibility, health, maintenance, majority, two_node
+from hbcore.engine.policy import delayed_takeover, eligibility, fencing, health, maintenance, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.policy.two_node_inputs import decision_inputs
@@ -58,6 +58,7 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
     _unpin_from_removed_node(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
+    _update_self_fencing(state, group, now_ns)
     queue_hooks(state, group)
     if group.restart or restart.is_unanswered(state, group):
         restart.advance_restart(state, group, now_ns, may_start=can_start_resources(state, group, now_ns))
@@ -468,6 +469,13 @@ def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None
         return
     if state.node_name in state.config.fenceable_nodes:
         group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)
+
+
+def _update_self_fencing(state: EngineState, group: Group, now_ns: int) -> None:
+    is_due = fencing.must_self_fence(state, group, now_ns)
+    if is_due and not group.needs_reset:
+        group.log.add("self-fencing", "error", "fence")
+    group.needs_reset = is_due
 
 
 def _check_stop_duration(state: EngineState, group: Group, now_ns: int) -> None:

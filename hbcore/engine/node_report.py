@@ -52,6 +52,7 @@ class GroupSnapshot(Struct, frozen=True):
         at_risk: See `SetLeases.at_risk`.
         frozen: The group is in maintenance.
         needs_watchdog: The group is exclusive and not frozen.
+        needs_reset: See `Group.needs_reset`.
     """
 
     group: str
@@ -62,6 +63,7 @@ class GroupSnapshot(Struct, frozen=True):
     at_risk: bool
     frozen: bool
     needs_watchdog: bool
+    needs_reset: bool
 
 
 def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapshot:
@@ -79,6 +81,7 @@ def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapsh
         _is_at_risk(state, group, now_ns),
         group.frozen,
         group.exclusive and not group.frozen,
+        group.needs_reset,
     )
 
 
@@ -116,7 +119,8 @@ def build_leases(snapshots: Iterable[GroupSnapshot]) -> SetLeases:
     at_risk = tuple(snapshot.group for snapshot in snapshots if snapshot.at_risk)
     frozen = tuple(snapshot.group for snapshot in snapshots if snapshot.frozen)
     disarm_watchdog = bool(frozen) and not any(snapshot.needs_watchdog for snapshot in snapshots)
-    return SetLeases(leases, unprobed, at_risk, frozen, disarm_watchdog)
+    needs_reset = any(snapshot.needs_reset for snapshot in snapshots)
+    return SetLeases(leases, unprobed, None if needs_reset else at_risk, frozen, disarm_watchdog)
 
 
 def urgent_fields(report: NodeReport) -> object:

@@ -73,14 +73,14 @@ class SetLeases(Struct, frozen=True, tag="set-leases"):
         held: All current leases.
         undetermined: Groups whose local state a restarted daemon does not know yet. Pulse keeps their existing leases.
         at_risk: Exclusive groups that may have a resource running on this node, and for which the watchdog resets it
-            unless they have a lease or a majority hears the node.
+            unless they have a lease or a majority hears the node. None if it must reset the node in any case.
         frozen: Groups in maintenance. They have no lease, and their addresses must neither be blocked nor expire.
         disarm_watchdog: Every exclusive group is in maintenance, so nothing relies on the watchdog.
     """
 
     held: tuple[HeldLease, ...]
     undetermined: tuple[str, ...] = ()
-    at_risk: tuple[str, ...] = ()
+    at_risk: tuple[str, ...] | None = ()
     frozen: tuple[str, ...] = ()
     disarm_watchdog: bool = False
 

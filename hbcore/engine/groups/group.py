@@ -80,6 +80,7 @@ class Group:
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
     stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
+    needs_reset: bool = False  # its stop has failed, and the watchdog is to reset this node
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
     # Majority mode: it is known on which servers the resources may be running (hbcore.engine.policy.majority).
     is_located: bool = False

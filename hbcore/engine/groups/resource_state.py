@@ -19,6 +19,7 @@ STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is rep
 EARLY_MONITOR_NS = SECOND  # a service that crashes soon after a start, or outlives a stop, is noticed after this long
 MIN_SETTLE_POLL_NS = 100 * MS
 STANDBY_PROBE_NS = 60 * SECOND
+AGENT_UPDATE_NS = 60 * SECOND  # how long an agent may be missing, as during a package upgrade, before it counts as lost
 # Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm names the cause.
 UNRECOVERABLE_OUTCOMES = (OperationOutcome.REMOTE_UNRESPONSIVE, *UNEQUIPPED_OUTCOMES)
 # What heartbeat takes for "stopped".
@@ -85,6 +86,7 @@ class ResourceState(Struct):
     finding: MonitorFinding | None = None
     has_timed_out: bool = False  # the last status action had no result, and is repeated once
     verified_ns: int = 0  # when the status last said "running"
+    agent_missing_since_ns: int = 0  # since when every monitor of the started resource has lacked its agent
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
     stop_failures: int = 0  # consecutive failed stops
     stop_failing_since_ns: int = 0  # when the first of them ended
@@ -105,7 +107,7 @@ class ResourceState(Struct):
         self.check_output = ""
         self.finding = None
         self.is_settling = self.has_timed_out = self.is_stop_confirmed = self.needs_restore = False
-        self.next_monitor_ns = 0
+        self.next_monitor_ns = self.agent_missing_since_ns = 0
 
     def redefine(self, resource: Resource, now_ns: int) -> None:
         """Apply a new name, policy, check or secret file."""
@@ -194,6 +196,11 @@ class ResourceState(Struct):
             return self.finding is MonitorFinding.UNKNOWN
         policy = self.resource.policy
         return now_ns - self.verified_ns > policy.monitor_ns + policy.status_ns
+
+    def has_lost_agent(self, now_ns: int) -> bool:
+        """True if the resource is monitored, and its agent has been missing for longer than an update takes."""
+        since_ns = self.agent_missing_since_ns
+        return self.finding is MonitorFinding.UNKNOWN and since_ns > 0 and now_ns - since_ns >= AGENT_UPDATE_NS
 
     def schedule_monitor(self, now_ns: int, delay_ns: int) -> None:
         """Schedule the next monitor, unless the resource is not monitored."""
@@ -286,6 +293,8 @@ class ResourceState(Struct):
         is_inconclusive = self._excuse_result(outcome)
         self.is_settling = False
         self.is_dead = outcome is OperationOutcome.STOPPED
+        is_agent_missing = outcome is OperationOutcome.NOT_INSTALLED
+        self.agent_missing_since_ns = (self.agent_missing_since_ns or now_ns) if is_agent_missing else 0
         self.schedule_monitor(now_ns, policy.monitor_ns)
         if outcome in RUNNING_OUTCOMES:
             if was_settling:
@@ -300,7 +309,7 @@ class ResourceState(Struct):
             self.schedule_monitor(now_ns, min(max(age_ns, MIN_SETTLE_POLL_NS), EARLY_MONITOR_NS))
             return None
         if is_inconclusive:
-            if self.has_timed_out:
+            if self.has_timed_out or is_agent_missing:
                 self.schedule_monitor(now_ns, min(policy.monitor_ns, STATUS_RETRY_NS))
             return MonitorFinding.UNKNOWN
         if outcome in UNUSABLE_OUTCOMES:

@@ -19,7 +19,7 @@ from enum import StrEnum
 
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import quorum
@@ -38,6 +38,7 @@ IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced ha
 RACE_SKEW_DIVISOR = 5  # a node that enters a fence race later than this fraction of the delay has missed its turn
 FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
 AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
+TAKEOVER_IGNORES = NOT_STOPPED_BLOCKERS | CONSTRAINT_BLOCKERS  # these end with the loss of the fenced node
 
 
 class FenceCause(StrEnum):
@@ -317,11 +318,15 @@ def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     # Two nodes with a failed stop each must not fence each other.
     if peer.name < state.node_name and any(group.phase is GroupPhase.BLOCKED for group in state.groups.values()):
         return False
-    ignored = {*NOT_STOPPED_BLOCKERS, Blocker.TOGETHER, Blocker.APART, Blocker.AFTER}
+    return _can_replace(state, peer.name, [state.node_name, *others], now_ns)
+
+
+def _can_replace(state: EngineState, node: str, successors: list[str], now_ns: int) -> bool:
+    """True if each group that `node` holds can run on one of the `successors`."""
     return all(
-        any(not eligibility.find_blocker(state, node, group, now_ns, ignored) for node in (state.node_name, *others))
+        any(not eligibility.find_blocker(state, other, group, now_ns, TAKEOVER_IGNORES) for other in successors)
         for group in state.groups.values()
-        if state.running_node(group.name, now_ns) == peer.name
+        if state.running_node(group.name, now_ns) == node
     )
 
 
@@ -359,6 +364,46 @@ def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int)
     if not state.config.fences_all_groups or group.phase is GroupPhase.RUNNING:
         return False
     return group.address_probe.address_status(now_ns) is VipStatus.PEER
+
+
+# -- Fencing this node -------------------------------------------------------------------------------------------------
+
+
+def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the watchdog must reset this node, because the group has failed to stop and no device can fence it.
+
+    Pacemaker does the same with diskless SBD. The other nodes learn of it as of any other loss of this node.
+    """
+    if group.phase is not GroupPhase.BLOCKED or group.lifecycle.is_precautionary_stop:
+        return False
+    if state.node_name in state.config.fenceable_nodes or not can_fence_this_node(state, group, now_ns):
+        return False
+    # If a service neither runs nor stops anywhere, the nodes would otherwise reset themselves in turn forever.
+    return not group.lifecycle.failed or any(
+        not state.has_failed_earlier(node, group) for node in _list_successors(state, group, now_ns)
+    )
+
+
+def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a failed stop of the group would end in the fencing of this node, and the others can do without it."""
+    has_watchdog = state.uses_majority and not state.quorum_forced and not state.pulse.watchdog_error
+    if not group.exclusive or not (has_watchdog or state.node_name in state.config.fenceable_nodes):
+        return False
+    survivors = _list_survivors(state, now_ns)
+    if state.uses_majority and len(survivors) < state.majority:
+        return False
+    return bool(_list_successors(state, group, now_ns)) and _can_replace(state, state.node_name, survivors, now_ns)
+
+
+def _list_survivors(state: EngineState, now_ns: int) -> list[str]:
+    """Return the peers in contact, except those that may be fenced for a failed stop themselves."""
+    peers = quorum.contact_peers(state, now_ns)
+    return [peer.name for peer in peers if not any(report.is_blocked for report in peer.report.groups)]
+
+
+def _list_successors(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    survivors = _list_survivors(state, now_ns)
+    return [node for node in survivors if not eligibility.find_blocker(state, node, group, now_ns, TAKEOVER_IGNORES)]
 
 
 # -- Choosing the fencer -----------------------------------------------------------------------------------------------

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import SCRIPT_MISSING, START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility, health, target_placement
+from hbcore.engine.policy import eligibility, fencing, health, target_placement
 from hbcore.engine.policy.target_placement import find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
@@ -45,6 +45,8 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     local_blocker = eligibility.find_local_blocker(
         state, group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS
     )
+    if not local_blocker and _must_leave_for_agent(state, group, now_ns):
+        local_blocker = SCRIPT_MISSING
     if local_blocker == Blocker.STOPPED:
         return Placement(None, local_blocker)
     if local_blocker == Blocker.CHECK_PENDING:
@@ -72,6 +74,14 @@ def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
         return False  # it would do so only once
     target = find_target(state, group, now_ns)
     return target not in ("", state.node_name) and _move_toward(state, group, target, now_ns).node == target
+
+
+def _must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a resource has lost its agent. Its stop will fail, so the move needs fencing, as in Pacemaker."""
+    if group.environment.problem != SCRIPT_MISSING:
+        return False
+    is_lost = any(entry.has_lost_agent(now_ns) for entry in group.lifecycle.resources)
+    return is_lost and fencing.can_fence_this_node(state, group, now_ns)
 
 
 def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:

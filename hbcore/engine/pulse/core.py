@@ -477,8 +477,9 @@ class PulseCore:
     def can_feed_watchdog(self, now_ns: int) -> bool:
         """True if this node has quorum, or every exclusive group that may be running here has a valid lease.
 
-        The result is False until a daemon has reported which groups those are. A new lease counts only once it has been
-        renewed, so restarting hbcored cannot postpone the reset that the other nodes rely on.
+        The result is False until a daemon has reported which groups those are, and while it demands a reset. A new
+        lease counts only once it has been renewed, so restarting hbcored cannot postpone the reset that the other nodes
+        rely on.
         """
         at_risk = self.daemon.at_risk
         if at_risk is None:

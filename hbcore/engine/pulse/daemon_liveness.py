@@ -24,7 +24,7 @@ class DaemonLiveness(Struct):
     Attributes:
         report: The report that heartbeats carry, or None before the first one.
         ping_targets: The ping target of each group in the report, or "" for none.
-        at_risk: The exclusive groups that may be running here, or None until a daemon has reported them.
+        at_risk: See `SetLeases.at_risk`. It is also None until a daemon has reported it.
         last_alive_ns: The start of the current grace period, normally the time of the daemon's last message.
         was_alive: The result of `is_presumed_alive()` at the last timer run.
         final_heartbeats_left: How many more heartbeats must announce the release of a dead daemon's groups.

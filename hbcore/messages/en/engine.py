@@ -617,6 +617,7 @@ MESSAGES: dict[str, str] = {
     "fencing": "fencing {node}: it is unreachable and may still be running a group",
     "fence-canceled": "fencing of {node} was canceled because the node has recovered",
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
+    "self-fencing": "{group}: failed to stop, so the watchdog will reset this node to let another one take over",
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.groups.blockers import DISK_LOCKED, SBD_STOPPED
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.sbd import MAIN_PROCESS_TITLE, SbdProcess
+from hbcore.host.sbd import MAIN_PROCESS_TITLE, RESTART_S, SbdProcess
 from tests.support.api.hbctl import ServerThread, runtime, served
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
@@ -70,6 +71,7 @@ def test_node_without_a_key_blocks_only_the_groups_with_storage(tmp_path: Path) 
     assert [group.problem for group in facts.event.groups] == [DISK_LOCKED, ""]
 
 
+@pytest.mark.system
 def test_exclusive_groups_are_blocked_unless_sbd_runs(tmp_path: Path) -> None:
     (tmp_path / "resource.d").mkdir()
     for name in ("db", "nginx"):
@@ -87,6 +89,8 @@ def test_exclusive_groups_are_blocked_unless_sbd_runs(tmp_path: Path) -> None:
     with subprocess.Popen(argv, executable=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None and process.stdout.readline()
         assert list_problems() == ["", ""]
+    assert list_problems() == ["", ""], "it may be restarting"
+    time.sleep(RESTART_S)
     assert list_problems() == [SBD_STOPPED, ""]
 
 

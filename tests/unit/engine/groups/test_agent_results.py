@@ -22,7 +22,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.majority import database_config
-from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node
+from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node, with_watchdog
 
 GROUP = "mysqld0"
 DISK, DB = (GROUP, "disk"), (GROUP, "db")
@@ -138,6 +138,55 @@ def test_failed_stop_ends_in_fencing_whatever_the_status_says(
         restart_hbcored(c.first)
     c.run(25)
     assert (c.fenced, c.hosts) == (1, ["node2"])
+
+
+def boot_with_watchdog() -> Cluster:
+    base = database_config(3, witnesses=1, services=("disk", "db"))
+    return Cluster(with_policy(with_watchdog(replace(base, timing=PROFILES["vm"])))).boot()
+
+
+@pytest.mark.parametrize(("verb", "node", "resets", "host"), [("group-move", "node2", 1, 2), ("group-stop", "", 0, 1)])
+def test_failed_stop_ends_in_a_watchdog_reset_if_another_node_waits(
+    verb: str, node: str, resets: int, host: int
+) -> None:
+    c = boot_with_watchdog()
+    c.first.agents[DB] = AgentBehavior(failing=STOP)
+    c.run(60, verb, node)
+    assert (c.counts["restarted by the watchdog"], c.hosts) == (resets, [f"node{host}"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "agent",
+    [
+        AgentBehavior(lifetime_ns=2 * SECOND, hanging=STOP),
+        AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True),
+    ],
+    ids=["crash", "failed start"],
+)
+def test_service_that_neither_runs_nor_stops_causes_no_reset_loop(agent: AgentBehavior) -> None:
+    c = boot_with_watchdog()
+    for machine in c.world.machines:
+        machine.agents[DB] = agent
+    c.first.kernel.services.remove(DB)
+    c.run(150)
+    assert c.counts["restarted by the watchdog"] == 1
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("has_fencing", [False, True])
+def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig, has_fencing: bool) -> None:
+    c = Cluster(config if has_fencing else replace(config, fencing=())).boot()
+    missing = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED, failing=STOP)
+    for agent, seconds in ((missing, 20), (AgentBehavior(), 5), (missing, 55)):
+        c.first.agents[DB] = agent
+        c.run(seconds)
+        assert c.operations == []
+    c.run(30)
+    if has_fencing:
+        assert (c.fenced, c.hosts) == (1, ["node2"])
+    else:
+        assert c.operations == []
 
 
 def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
