@@ -47,6 +47,8 @@ def parse_timestamp(text: str, now: float) -> float | None:
             return (at if at.timestamp() <= now else at - timedelta(days=1)).timestamp()
         return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
+        if not text[-1:].isalpha():  # without a unit, 2026 could be a year and 1405 a time of day
+            return None
         age_ns = parse_duration_ns(text)
         return None if age_ns is None else now - age_ns / 1e9
 
