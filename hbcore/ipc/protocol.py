@@ -187,8 +187,8 @@ class HandoverReply(Struct, frozen=True, tag="handover-reply"):
 class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     """The new hbcored's message to the old pulse in a hot restart: it has loaded its configuration and is ready.
 
-    `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`), `timers`, `links` and `keys`
-    describe that configuration. The last two are empty if the successor is of a release that does not report them.
+    `cluster` (the cluster name), `groups`, `voters`, `digest` (`ClusterConfig.digest()`), `timers`, `links`, `keys`
+    and `watchdog` describe that configuration. The last three are empty if its release does not report them.
     """
 
     version: int
@@ -200,6 +200,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     timers: TakeoverTimers = NO_TIMERS
     links: tuple[LinkConfig, ...] = ()
     keys: Keyring | None = None
+    watchdog: str = ""
 
 
 class HandoverState(Struct, frozen=True, tag="handover-state"):

@@ -67,6 +67,8 @@ class HotRestart:
                         return "reload-incompatible-version"
                     if message.cluster != config.cluster or message.node != node:
                         return "reload-name-changed"
+                    if config.watchdog not in ("", message.watchdog):  # it stays armed, and nobody would feed it
+                        return "reload-watchdog-changed"
                     self.ready = message
                 case _:
                     return "reload-failed"
@@ -118,6 +120,7 @@ def receive_handover(
                 compute_lease_timing(config.timing).takeover_timers,
                 config.links,
                 keys,
+                config.watchdog,
             )
         )
         sock.setblocking(True)

@@ -669,6 +669,8 @@ MESSAGES: dict[str, str] = {
     "`hbctl cluster stop`, then start hbcored",
     "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
     "start hbcored",
+    "reload-watchdog-changed": "reload refused: ha.cf no longer names the armed watchdog, which would reset this node. "
+    "Run `hbctl cluster stop`, then start hbcored",
     "reload-keys-incompatible": "reload refused: the other nodes may not have the new key in authkeys, and would "
     "consider this node lost. Restore the file, then run `hbctl cluster rotate-key`",
     "reload-local-node-removed": "reload refused: the local node {name} is not in the new configuration. To take it "

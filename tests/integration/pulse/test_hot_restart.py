@@ -38,17 +38,21 @@ def test_successor_inherits_the_node_name_only_if_it_was_explicit(monkeypatch: p
 
 
 @pytest.mark.parametrize(
-    ("version", "cluster", "node", "groups", "code"),
+    ("differences", "old_watchdog", "code"),
     [
-        (protocol.VERSION, CLUSTER, NODE, [], ""),
-        (protocol.VERSION + 1, CLUSTER, NODE, [], "reload-incompatible-version"),
-        (protocol.VERSION + 1, CLUSTER, NODE, [GROUP], "reload-incompatible-version"),
-        (protocol.VERSION, "another", NODE, [], "reload-name-changed"),
-        (protocol.VERSION, CLUSTER, "node2", [], "reload-name-changed"),
+        ({}, "", ""),
+        ({"version": protocol.VERSION + 1}, "", "reload-incompatible-version"),
+        ({"version": protocol.VERSION + 1, "groups": [GROUP]}, "", "reload-incompatible-version"),
+        ({"cluster": "another"}, "", "reload-name-changed"),
+        ({"node": "node2"}, "", "reload-name-changed"),
+        ({"watchdog": "/dev/watchdog"}, "", ""),
+        ({"watchdog": "/dev/watchdog"}, "/dev/watchdog", ""),
+        ({"watchdog": "/dev/watchdog1"}, "/dev/watchdog", "reload-watchdog-changed"),
+        ({}, "/dev/watchdog", "reload-watchdog-changed"),
     ],
 )
-def test_successor_with_another_version_cluster_or_node_is_rejected(
-    monkeypatch: pytest.MonkeyPatch, version: int, cluster: str, node: str, groups: list[Any], code: str
+def test_successor_with_another_version_name_or_watchdog_is_rejected(
+    monkeypatch: pytest.MonkeyPatch, differences: dict[str, Any], old_watchdog: str, code: str
 ) -> None:
     successors: list[socket.socket] = []
 
@@ -59,15 +63,16 @@ def test_successor_with_another_version_cluster_or_node_is_rejected(
     monkeypatch.setattr("hbcore.pulse.hot_restart.spawn", spawn)
     hot_restart = HotRestart([], managed=False)
     fields = {
-        "version": version,
-        "cluster": cluster,
-        "node": node,
-        "groups": groups,
+        "version": protocol.VERSION,
+        "cluster": CLUSTER,
+        "node": NODE,
+        "groups": [],
         "voters": CONFIG.voters,
         "digest": 1,
     }
-    successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields}))
-    assert (hot_restart.read_messages(CONFIG, NODE), bool(hot_restart.ready)) == (code, not code)
+    successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields, **differences}))
+    running = msgspec.structs.replace(CONFIG, watchdog=old_watchdog)
+    assert (hot_restart.read_messages(running, NODE), bool(hot_restart.ready)) == (code, not code)
     successors[0].close()
     assert hot_restart.read_messages(CONFIG, NODE) == "reload-failed"
     hot_restart.pipe.close()
