@@ -11,6 +11,7 @@ from pathlib import Path
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_frozen_change,
@@ -42,18 +43,23 @@ class HandoverCoordinator:
         self._config_dir = config_dir
         self._log = log
 
-    def take_due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
+    def take_due(self, now_ns: int, *, is_busy: bool = False) -> tuple[HandoverRequest, LogEvent | None] | None:
         """Remove and return the pending hot restart request if it must be answered now.
 
         Nodes with different node lists ignore each other's heartbeats, so a request with a new list is postponed until
         all peers are ready, for at most PEER_READY_TIMEOUT_NS.
+
+        No answer is due while a start, stop or hook is running (`is_busy`). This node is then no longer ready either,
+        or the peers would switch without it, and fence it.
 
         Returns:
             The request and the reason to refuse it (None if there is none), or None if no answer is due.
         """
         request = self.request
         refusal = None
-        if request is None:
+        if is_busy:
+            self.ready_digest = 0
+        if request is None or is_busy:
             return None
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
         if group := find_frozen_change(self._engine.state, request.groups, request.voters, now_ns):
@@ -72,6 +78,11 @@ class HandoverCoordinator:
             refusal = self._check_links(request, now_ns)
         self.request = None
         return request, refusal
+
+    def discard_request(self) -> None:
+        """Forget the request of a successor that pulse has discarded."""
+        self.request = None
+        self.ready_digest = 0
 
     def _check_links(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
         """Return the refusal if the new links could cut this node off from a peer, or else None.
@@ -120,14 +131,20 @@ class HandoverCoordinator:
         return None
 
     def _find_unready_peers(self, request: HandoverRequest, now_ns: int) -> list[str]:
-        """Return the live peers in the new node list that have not yet announced the new configuration's digest."""
+        """Return the peers in the new node list that have not yet announced the new configuration's digest.
+
+        A silent peer is awaited for the grace period, because it may only have stalled.
+        """
         if self.ready_digest != request.digest:
             return []
-        peers = self._engine.state.peers
+        state = self._engine.state
+        unready = (peer for peer in state.peers.values() if peer.report.config_digest != request.digest)
         return [
-            name
-            for name, peer in peers.items()
-            if name in request.voters.nodes and peer.report.config_digest != request.digest and not peer.is_late(now_ns)
+            peer.name
+            for peer in unready
+            if peer.name in request.voters.nodes
+            and peer.silent_ns(now_ns) < peer.grace_ns
+            and not runs_nothing(state, peer, now_ns)
         ]
 
     def decide(

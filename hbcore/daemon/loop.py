@@ -627,7 +627,7 @@ class DaemonLoop:
                 case protocol.ClientFlows(flows):
                     self._network.resetter.on_peer_flows(flows)
                 case protocol.ConfigAccepted():
-                    self._handover.request = None
+                    self._handover.discard_request()
                     self._pulse_has_config.set()
                 case protocol.KeysReloaded(keys):
                     self._hello = replace(self._hello, keys=keys)
@@ -752,9 +752,7 @@ class DaemonLoop:
 
     def _hand_over_if_idle(self) -> None:
         """Answer a new hbcored's pending request for a hot restart, unless a start, stop or hook is running."""
-        if self._executor.active_operations:
-            return
-        due = self._handover.take_due(clock.now_ns())
+        due = self._handover.take_due(clock.now_ns(), is_busy=self._executor.active_operations > 0)
         if self._handover.ready_digest != self._engine.state.config_sync.pending_digest:
             self._step_engine(events.ConfigPending(self._handover.ready_digest))
         if due is not None:

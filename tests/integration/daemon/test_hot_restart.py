@@ -73,6 +73,34 @@ def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDa
     assert old.hand_over.take_due(late) == (request, None)
 
 
+def await_peer(old: OldDaemon, now: int) -> HandoverRequest:
+    """Request a change of the voters, for which only this node is ready."""
+    state = old.engine.state
+    new_config = replace(two_node_config(), majority=True)
+    state.peer.heard_ns = now
+    state.peer.two_way_since_ns = 1
+    state.peer.report = NodeReport(config_digest=state.config_sync.digest)
+    request = old.hand_over.request = HandoverRequest(new_config.groups, 9, new_config.voters, new_config.digest())
+    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, request.digest)
+    return request
+
+
+def test_node_that_could_not_follow_withdraws_its_readiness(old: OldDaemon) -> None:
+    now = 9 * SECOND
+    request = await_peer(old, now)
+    assert (old.hand_over.take_due(now, is_busy=True), old.hand_over.ready_digest) == (None, 0)
+    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, request.digest)
+    old.hand_over.discard_request()
+    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, 0)
+
+
+def test_stalled_peer_is_left_behind_only_after_the_grace_period(old: OldDaemon) -> None:
+    now = 9 * SECOND
+    request = await_peer(old, now)
+    assert old.hand_over.take_due(now + 3 * SECOND) is None
+    assert old.hand_over.take_due(now + old.engine.state.lease.grace_ns) == (request, None)
+
+
 @pytest.mark.parametrize(
     ("devices", "is_working", "is_refused"),
     [(["eth7"], True, True), (["eth7", "eth0"], True, False), (["eth7"], False, False)],
