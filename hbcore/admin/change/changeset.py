@@ -48,9 +48,9 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Resource, Voters
+from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
-from hbcore.model.group_change import has_same_resources
+from hbcore.model.group_change import has_same_resources, list_resource_keys
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
 from hbcore.paths import get_config_dir, get_state_dir
 
@@ -126,7 +126,7 @@ class Changeset(Struct, frozen=True):
     @property
     def removed_groups(self) -> list[str]:
         """The groups that the new configuration no longer contains."""
-        return sorted(set(_parse_groups(self.before)) - set(_parse_groups(self.after)))
+        return sorted(_collect_resource_keys(self.before).keys() - _collect_resource_keys(self.after).keys())
 
     @property
     def deleted_groups(self) -> list[str]:
@@ -138,16 +138,22 @@ class Changeset(Struct, frozen=True):
     def renamed_groups(self) -> dict[str, str]:
         """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
 
-        By default a group is named after its first resource, so changing that resource renames the group.
+        By default a group is named after its first resource, so changing that resource renames the group. A new name
+        continues a removed one with which it shares a resource. The rest are paired in order, if their numbers agree.
         """
-        before, after = _parse_groups(self.before), _parse_groups(self.after)
-        by_position = dict(zip(after, before, strict=True)) if len(after) == len(before) else {}
-        by_signature = {_compute_signature(resources): name for name, resources in before.items() if name not in after}
-        return {
-            name: by_position.get(name) or by_signature.get(_compute_signature(resources), "")
-            for name, resources in after.items()
+        before = _collect_resource_keys(self.before)
+        after = _collect_resource_keys(self.after)
+        old_names = [name for name in before if name not in after]
+        renamed = {
+            name: next((old for old in old_names if before[old] & keys), "")
+            for name, keys in after.items()
             if name not in before
         }
+        unmatched_new = [name for name, old in renamed.items() if not old]
+        unmatched_old = [name for name in old_names if name not in renamed.values()]
+        if len(unmatched_new) == len(unmatched_old):
+            renamed.update(zip(unmatched_new, unmatched_old, strict=True))
+        return renamed
 
     @property
     def new_addresses(self) -> list[Address]:
@@ -621,16 +627,10 @@ def get_invoking_user() -> str:
         return str(os.getuid())
 
 
-def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
-    """Return a key that is equal for two groups with the same resources in the same order, whatever their names."""
-    return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
-
-
 def _find_exclusive_groups(config: ClusterConfig) -> set[str]:
     return {group.name for group in config.groups if group.exclusive}
 
 
-def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:
-    """Parse the files into a mapping of group name to resource name to resource."""
-    groups = parse_draft(files).groups
-    return {group.name: {resource.name: resource for resource in group.resources} for group in groups}
+def _collect_resource_keys(files: FileContents) -> dict[str, set[int]]:
+    """Return the `list_resource_keys` of each group, by its name."""
+    return {group.name: list_resource_keys(group.resources) for group in parse_draft(files).groups}

@@ -30,8 +30,14 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
 
 
 def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance."""
+    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance.
+
+    It is also true if the change may rename a stopped group, because only a command carries the stop over.
+    """
     definitions = {group.name: group for group in proposed.groups}
+    names = {group.name for group in state.config.groups}
+    if definitions.keys() - names and not all(map(state.is_enabled, names - definitions.keys())):
+        return True
     locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
     for name, group in state.groups.items():
         is_at_risk = group.exclusive and not group.lifecycle.stopped
