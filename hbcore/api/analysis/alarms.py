@@ -78,6 +78,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("unmonitored",        "group",   "unnoticed"),
     Cause("hook-failed",        "group",   "none",          verb="cleanup", view="events"),
     Cause("disabled",           "group",   "clients"),
+    Cause("suspended",          "cluster", "clients",       command="cluster start --all"),
     Cause("maintenance-stuck",  "group",   "no-failover"),
     Cause("cluster-blocked",    "cluster", "no-failover"),
     Cause("group-down",         "group",   "clients",       "explain-group", "group show {group}", view="events"),
@@ -295,6 +296,7 @@ ALARMS: dict[str, AlarmKind] = {
     "pcmk-monitor-disabled":        AlarmKind("unmonitored", "warning", "", LATER),
     "pcmk-monitor-missing":         AlarmKind("unmonitored", "warning", "", LATER),
     "alarm-hook-failed":            AlarmKind("hook-failed", "warning", "group", LATER),
+    "health-suspended":             AlarmKind("suspended", "warning", "", None),
     "health-resource-disabled":     AlarmKind("disabled", "warning", "", None, is_migratable=True),
     "alarm-group-overdue":          AlarmKind("group-down", "critical", "group", SOON, "outage"),
     # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
