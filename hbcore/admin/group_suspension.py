@@ -13,12 +13,11 @@ from graphlib import CycleError, TopologicalSorter
 
 from hbcore.admin import local_daemon
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
-from hbcore.api.analysis.health import list_suspended
 from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import ApplyResult, DraftResult
-from hbcore.api.schema.status import GroupStatus
+from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.config.load import parse_draft
 from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import GroupDef
@@ -28,6 +27,12 @@ COMMAND_TIMEOUT_S = 60.0  # for sending the commands for all groups
 START_TIMEOUT_S = 300.0
 IDLE_TIMEOUT_S = 15.0  # stop waiting for a start once no group has been starting for this long
 POLL_INTERVAL_S = 0.2
+
+
+def list_suspended(status: ClusterStatus) -> list[GroupStatus]:
+    """Return the groups that a stop of the whole cluster has stopped."""
+    names = {o.subject for o in status.state_overrides if o.kind == "stopped" and o.reason == SUSPENSION_REASON}
+    return [group for group in status.groups if group.name in names]
 
 
 def plan_suspension(context: AdminContext, timeout_s: float) -> ChangePlan:

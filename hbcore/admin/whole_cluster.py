@@ -11,7 +11,7 @@ from functools import partial
 
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
-from hbcore.api.analysis.health import list_suspended
+from hbcore.admin.group_suspension import list_suspended
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.host import DescribeNode, ResumeGroups, StartDaemon, StopDaemon, SuspendGroups
 from hbcore.api.schema.base import Message

@@ -296,7 +296,7 @@ ALARMS: dict[str, AlarmKind] = {
     "pcmk-monitor-disabled":        AlarmKind("unmonitored", "warning", "", LATER),
     "pcmk-monitor-missing":         AlarmKind("unmonitored", "warning", "", LATER),
     "alarm-hook-failed":            AlarmKind("hook-failed", "warning", "group", LATER),
-    "health-suspended":             AlarmKind("suspended", "warning", "", None),
+    "alarm-suspended":              AlarmKind("suspended", "warning", "", None),
     "health-resource-disabled":     AlarmKind("disabled", "warning", "", None, is_migratable=True),
     "alarm-group-overdue":          AlarmKind("group-down", "critical", "group", SOON, "outage"),
     # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.

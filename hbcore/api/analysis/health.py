@@ -20,7 +20,6 @@ from hbcore.api.schema.base import TextStruct
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded
 from hbcore.messages.i18n import _
-from hbcore.model.commands import SUSPENSION_REASON
 
 HealthState = Literal["ok", "warning", "critical", "unknown"]
 WORST_FIRST: tuple[HealthState, ...] = ("critical", "warning", "unknown", "ok")
@@ -123,7 +122,7 @@ def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> He
 
 
 def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
-    """Yield the problems of quorum, nodes, heartbeat links and ping nodes, disabled resources and suspended groups."""
+    """Yield the problems of quorum, nodes, heartbeat links and ping nodes, and the disabled resources."""
     quorum = status.quorum
     if not quorum.quorate:
         text = coded("health-quorum", votes=quorum.votes, expected=quorum.expected)
@@ -144,15 +143,6 @@ def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
         if group.target_state == "started" and (first := next((r for r in group.resources if r.disabled), None)):
             text = coded("health-resource-disabled", resource=first.name, group=group.display_name)
             yield _make_problem("warning", "health-resource-disabled", group.name, text)
-    for group in list_suspended(status):
-        text = coded("health-suspended", group=group.display_name)
-        yield _make_problem("warning", "health-suspended", group.name, text)
-
-
-def list_suspended(status: ClusterStatus) -> list[GroupStatus]:
-    """Return the groups that a stop of the whole cluster has stopped."""
-    names = {o.subject for o in status.state_overrides if o.kind == "stopped" and o.reason == SUSPENSION_REASON}
-    return [group for group in status.groups if group.name in names]
 
 
 def _find_replica_problems(status: ClusterStatus) -> Iterator[HealthProblem]:

@@ -38,6 +38,7 @@ from hbcore.engine.policy import health
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
+from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
 
@@ -234,6 +235,9 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     display_name = group.definition.display_name
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, group=display_name, events=events, node=state.node_name)
+    stop = state.overrides.get("run", name)
+    if stop is not None and stop.value and stop.reason == SUSPENSION_REASON and not group.is_removed:
+        alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
     if state.maintenance_of(name) is not None:
         code, args = describe_maintenance(state, group, now_ns)
         alarm(code, name, **args)

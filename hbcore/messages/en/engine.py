@@ -455,6 +455,7 @@ MESSAGES: dict[str, str] = {
     "group cleanup {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-suspended": "{group} stays stopped until `hbctl cluster start --all`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",

@@ -103,7 +103,7 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
 
         # An operator's stop outlasts the suspension that it finds, here that of an interrupted `cluster stop --all`.
         assert c.hbctl("node1", "group", "stop", APP, "--reason", SUSPENSION_REASON).code == 0
-        assert "health-suspended" in c.hbctl("node1", "health", "--json").out
+        assert "alarm-suspended" in c.hbctl("node1", "health", "--json").out
         assert read_reply(c.hbctl("node2", "group", "stop", APP, "--json"))["changed"]
         assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
         assert take_calls(c, nodes) == ["stop app node2"]
