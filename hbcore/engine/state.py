@@ -98,6 +98,7 @@ class LocalMembership(Struct):
         abstain_until_ns: This node casts no vote until then, because a vote from before its restart may still count.
         observing_since_ns: Since when this node has had quorum without a stall (`hbcore.engine.membership.grace`).
         known_timers: See `StoredState.known_timers`, as of this daemon's start.
+        has_seen_stranger: Before the peer was heard, an unknown host answered for an exclusive group's address.
     """
 
     leaving: bool = False
@@ -109,6 +110,7 @@ class LocalMembership(Struct):
     abstain_until_ns: int = 0
     observing_since_ns: int = 0
     known_timers: TakeoverTimers = NO_TIMERS
+    has_seen_stranger: bool = False
 
     def has_duplicate_name(self, now_ns: int, deadtime_ns: int) -> bool:
         return self.refused or (bool(self.duplicate_seen_ns) and now_ns - self.duplicate_seen_ns <= deadtime_ns)

@@ -290,13 +290,17 @@ def _find_startup_doubt(state: EngineState) -> str:
 
 
 def may_have_been_removed(state: EngineState) -> bool:
-    """True if this node has never heard its peer, but has heard a host with the same key and another node list.
+    """True if this node has never heard its peer, but has noticed a host that may be its replacement.
+
+    That host has the same key and another node list, or it has the address of an exclusive group. The latter is the
+    only sign if the heartbeats are unicast.
 
     A fence device cannot settle that: the former peer may be off while this node's replacement runs the groups.
     """
     peer = state.peer
     is_confirmed = peer.fenced and peer.confirmed_by_operator
-    return state.config_sync.node_list_mismatch_ns > 0 and not peer.heard_ns and not is_confirmed
+    has_sign = state.config_sync.node_list_mismatch_ns > 0 or state.membership.has_seen_stranger
+    return has_sign and not peer.heard_ns and not is_confirmed
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

@@ -405,8 +405,8 @@ MESSAGES: dict[str, str] = {
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
     "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
     "in hbcore.yaml",
-    "why-node-list-differs": "not started: {peer} has not been heard, and a host with the same key has another node "
-    "list. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list or "
+    "a group's address. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
     "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",

@@ -137,6 +137,24 @@ def test_node_that_may_have_been_replaced_takes_no_free_address() -> None:
     assert sim.owners() == ["node2"]
 
 
+def test_lone_node_starts_no_database_whose_address_an_unknown_host_has_had() -> None:
+    """With unicast links, a replaced machine hears no heartbeat from the node that has replaced it."""
+    config = with_fence_devices(database_config(2))
+    sim = MajoritySim(config)
+    sim.world.run(3)
+    for number in (1, 2):
+        sim.node(number).power_off()
+    sim.world.network.foreign_ip = config.groups[0].addresses[0].ip
+    sim.node(2).boot()
+    sim.world.run(30)
+    sim.world.network.foreign_ip = ""
+    sim.world.run(10)
+    assert nodes_running(sim) == []
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(2)
+    assert nodes_running(sim) == ["node2"]
+
+
 def test_target_waits_out_an_announced_fence_unless_the_fencer_is_confirmed_off() -> None:
     sim = MajoritySim(with_fence_devices(database_config(2)))
     target = sim.node(2).engine
