@@ -199,13 +199,18 @@ class SystemdDriver:
 
         A stop job is "done" even if ExecStop= fails or times out, and what remains is then killed only as far as
         KillMode= allows (systemd.kill(5)). For an init script, that is nothing. The processes that a crashed service
-        leaves on purpose, such as SSH sessions, do not count.
+        leaves on purpose, such as SSH sessions, do not count. Nor do they if ExecStartPre= fails on the next start.
         """
         if not unit.endswith(".service"):
             return False
         if await self._read_property(unit, "Result", "Service") == "timeout":
             return True
-        return not await self._read_property(unit, "ExecMainExitTimestampMonotonic", "Service")
+        if await self._read_property(unit, "ExecMainExitTimestampMonotonic", "Service"):
+            return False
+        if await self._read_property(unit, "ExecMainStartTimestampMonotonic", "Service"):
+            return True
+        # Only a forking service can run without a main process that systemd knows.
+        return bool(await self._read_property(unit, "Type", "Service") == "forking")
 
     async def _list_pids(self, unit: str) -> list[int]:
         try:

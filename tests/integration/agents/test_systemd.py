@@ -176,6 +176,21 @@ async def test_service_that_outlives_its_stop_is_not_stopped(
     assert await units.find_survivors(UNIT, 5) is None
 
 
+@pytest.mark.parametrize(("kind", "outcome"), [("notify", OperationOutcome.OK), ("forking", OperationOutcome.UNKNOWN)])
+async def test_processes_of_a_failed_unit_without_a_main_process_count_only_if_it_forks(
+    units: SystemdDriver, there: FakeSystemd, kind: str, outcome: OperationOutcome
+) -> None:
+    there.state_after_job = "failed"
+    there.processes = [os.getpid()]
+    there.service |= {
+        "Type": Variant("s", kind),
+        "Result": Variant("s", "exit-code"),
+        "ExecMainStartTimestampMonotonic": Variant("t", 0),
+        "ExecMainExitTimestampMonotonic": Variant("t", 0),
+    }
+    assert (await units.run(UNIT, "stop", 5))[0] is outcome
+
+
 async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: FakeSystemd, tmp_path: Path) -> None:
     for _ in range(2):
         await units.run(UNIT, "start", 5)

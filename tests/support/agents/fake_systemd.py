@@ -43,7 +43,12 @@ class FakeSystemd:
         self.own_unit_state = 0
         self.queued_job = 0
         self.processes: list[int] = []
-        self.service = {"Result": Variant("s", "signal"), "ExecMainExitTimestampMonotonic": Variant("t", 1)}
+        self.service = {
+            "Type": Variant("s", "simple"),
+            "Result": Variant("s", "signal"),
+            "ExecMainStartTimestampMonotonic": Variant("t", 1),
+            "ExecMainExitTimestampMonotonic": Variant("t", 2),
+        }
         self.calls: list[str] = []
         self._job_count = 0
         bus.add_message_handler(self._handle_message)
