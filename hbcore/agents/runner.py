@@ -152,7 +152,7 @@ class ResourceRunner:
         self.outputs = OutputStore()
         self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
         self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # status operations in progress, by service key
-        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._locks: WeakValueDictionary[tuple[str, ...], asyncio.Lock] = WeakValueDictionary()
         self._systemd: SystemdDriver | None = None
 
     async def run(
@@ -166,7 +166,7 @@ class ResourceRunner:
     ) -> OperationFinished:
         """Run one operation on a resource that is not an address.
 
-        Operations on one resource run in order, and those on different resources concurrently. A start or stop kills a
+        Operations on one service run in order, and those on different services concurrently. A start or stop kills a
         running status script of the same service, because its result would be out of date.
 
         Args:
@@ -180,7 +180,7 @@ class ResourceRunner:
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
             or kill). That of a status is a result of `exit_status.classify_status`, NOT_INSTALLED (the agent is
-            missing) or NOT_READY (a secret is missing). LATE means that `not_after_ns` had passed and nothing was run.
+            missing) or one of `_probe_without_secrets`. LATE means that `not_after_ns` had passed and nothing was run.
             The start of a DRBD resource gives NOT_READY if its replica must not be promoted.
 
             Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
@@ -195,7 +195,7 @@ class ResourceRunner:
         script_result = None
         if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
             stale_status.kill()
-        async with self._locks.setdefault(resource.name, asyncio.Lock()):
+        async with self._locks.setdefault(resource.service_id, asyncio.Lock()):
             if not_after_ns and self._now_ns() > not_after_ns:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
@@ -225,7 +225,7 @@ class ResourceRunner:
         requested_ns = self._now_ns()
         async with contextlib.AsyncExitStack() as locks:
             for name in sorted({run.resource.name for run in runs}):  # a fixed order prevents deadlock
-                await locks.enter_async_context(self._locks.setdefault(name, asyncio.Lock()))
+                await locks.enter_async_context(self._locks.setdefault(("address", name), asyncio.Lock()))
             results = await self._run_address_batch(runs, valid_s)
         return [self._finish_operation(run, requested_ns, result) for run, result in zip(runs, results, strict=True)]
 
@@ -346,7 +346,9 @@ class ResourceRunner:
                 agent = replace(agent, args=self._secrets.resolve(agent.args, resource.secrets))
             except OSError as error:
                 args = {"path": str(error.filename), "reason": error.strerror or ""}
-                outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
+                outcome = error_outcome
+                if operation == "status":
+                    outcome = await self._probe_without_secrets(agent, resource, timeout_ns)
                 return (outcome, "secret-file-unusable", args), None
         result = await self._execute_script(agent, resource, operation, timeout_ns)
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
@@ -357,6 +359,23 @@ class ResourceRunner:
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result
 
+    async def _probe_without_secrets(
+        self, agent: ResolvedAgent, resource: Resource, timeout_ns: int
+    ) -> OperationOutcome:
+        """Return NOT_INSTALLED if an OCF agent says "not running" without its secret parameters, otherwise NOT_READY.
+
+        A standby that lacks a secret must not keep the group from the other nodes. No other answer is believed, because
+        the missing password may be its cause. A script is not run, because its arguments are positional.
+        """
+        if agent.kind is not AgentClass.OCF:
+            return OperationOutcome.NOT_READY
+        secret_names = {name for name, _ in resource.secrets}
+        args = tuple(arg for arg in agent.args if arg.partition("=")[0] not in secret_names)
+        result = await self._execute_script(replace(agent, args=args), resource, "status", timeout_ns)
+        if result.outcome is OperationOutcome.STOPPED:
+            return OperationOutcome.NOT_INSTALLED
+        return OperationOutcome.NOT_READY
+
     async def _execute_script(
         self, agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int
     ) -> ScriptResult:
@@ -366,7 +385,7 @@ class ResourceRunner:
         if operation == "status":
             self._status_runs[key] = run
         try:
-            output_path = output.build_path(self._output_dir, resource.name)
+            output_path = output.build_path(self._output_dir, resource.instance_name)
             result = await run.execute(timeout_ns, output_path, self.pid_dir, (operation, *key))
         finally:
             self._status_runs.pop(key, None)

@@ -403,7 +403,8 @@ class DaemonLoop:
         self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
         resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
         self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
-        file_names = [name for _, name in resources] + [self._hooks.get_file_name(name) for name in state.groups]
+        file_names = [item.instance_name for group in definitions for item in (*group.resources, *group.disabled)]
+        file_names += [self._hooks.get_file_name(name) for name in state.groups]
         remove_unused_files(self._output_dir, file_names)
         if state.is_witness or not any(definition.all_checks for definition in definitions):
             self._tasks.stop("checks")

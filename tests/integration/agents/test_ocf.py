@@ -15,6 +15,7 @@ from hbcore.agents.runner import ResourceRunner
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, WRAPPER_PARAMETERS, Resource
 from hbcore.model.events import OperationOutcome
@@ -55,6 +56,7 @@ class AgentSandbox:
             addresses=VipManager(self.netlink, []),
             now_ns=clock.now_ns,
             format_message=format_message,
+            secrets=SecretResolver(self.folder),
         )
 
 
@@ -84,7 +86,22 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
         "OCF_RESOURCE_TYPE=tells",
         "args: start",
     ):
-        assert line in (site.folder / "output/web-data.out").read_text().splitlines(), line
+        assert line in (site.folder / "output/hbc3ff6908-tells.out").read_text().splitlines(), line
+
+
+@pytest.mark.parametrize(
+    ("code", "outcome"),
+    [(7, OperationOutcome.NOT_INSTALLED), (0, OperationOutcome.NOT_READY), (1, OperationOutcome.NOT_READY)],
+)
+async def test_only_a_monitor_runs_without_its_secret_and_can_only_show_absence(
+    site: AgentSandbox, code: int, outcome: OperationOutcome
+) -> None:
+    calls = site.folder / "calls"
+    site.agent("db", f'#!/bin/sh\necho "$1 ${{OCF_RESKEY_password-unset}}" >>{calls}\nexit $OCF_RESKEY_exit\n')
+    resource = Resource("db", "ocf", "ours:db", (f"exit={code}", "password=****"), secrets=(("password", "missing"),))
+    results = [await site.runner().run(1, resource, action, TIMEOUT_NS) for action in ("start", "stop", "status")]
+    assert [result.outcome for result in results] == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, outcome]
+    assert calls.read_text() == "monitor unset\n"
 
 
 @pytest.mark.parametrize(

@@ -172,7 +172,8 @@ async def test_operations_are_serial_per_resource_and_parallel_across_resources(
     first = place.add_script("one", f"echo one $1 begin >> {log}; sleep 0.2; echo one $1 end >> {log}")
     arrivals = place.directory / "there"
     barrier = f"echo >>{arrivals}; while [ $(wc -l <{arrivals}) -lt 5 ]; do sleep 0.02; done"
-    others = [place.add_script(f"other{n}", barrier) for n in range(5)]
+    # Resources of different groups can have the same name.
+    others = [replace(place.add_script("other", barrier), args=(str(n),)) for n in range(5)]
     results = await asyncio.gather(
         place.runner.run(1, first, "start", TIMEOUT_NS),
         place.runner.run(2, first, "stop", TIMEOUT_NS),
@@ -271,7 +272,7 @@ def test_output_store_is_bounded_and_evicts_oldest_first() -> None:
     assert set(outputs.find("web", "r9")[0].text) == {"\N{EURO SIGN}"}, "truncation must not split a character"
 
 
-async def test_agent_is_never_run_without_its_secret(place: RunnerSandbox) -> None:
+async def test_script_is_never_run_without_its_secret(place: RunnerSandbox) -> None:
     script = place.add_script("db", 'echo "${1#*=}"')
     resource = replace(script, args=("password=****",), secrets=(("password", "secrets/db"),))
     assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_READY
