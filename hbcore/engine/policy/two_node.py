@@ -123,6 +123,8 @@ def _decide_as_owner(
     peer = state.peer.name
     if _is_deaf(state, group, inputs, now_ns):
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
+    if row.action is TableAction.KEEP and _is_mute(state, group, inputs, now_ns):
+        return HandOver(peer, "isolated-handover")
     match row.action:
         case TableAction.YIELD:  # O2
             group.ownership.lose(max(group.ownership.epoch, ownership_transfer.peer_epoch(state, group)))
@@ -160,6 +162,24 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
         and inputs.peer is PeerState.LOST
         and inputs.connectivity is Connectivity.FAILED
         and group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns)
+    )
+
+
+def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
+    """True if this node sends ARP but no IP traffic, and the peer would take over a non-exclusive group.
+
+    A full connection tracking table has that effect. The ARP replies prevent the takeover (row S6). The peer does not
+    receive the release, so it must be able to tell from the addresses alone, and to act without an operator.
+    """
+    return (
+        not group.exclusive
+        and bool(group.definition.addresses)
+        and not group.definition.takeover_delay_ns
+        and inputs.peer is PeerState.ONE_WAY
+        and inputs.peer_ready
+        and inputs.connectivity is Connectivity.FAILED
+        and inputs.peer_only_ping_replies >= 2
+        and state.peer.not_two_way_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns)
     )
 
 

@@ -276,6 +276,18 @@ def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
     assert sim.owners() == ["node2"]
 
 
+def test_owner_that_sends_nothing_gives_up_a_non_exclusive_group() -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    sim.world.network.heartbeats_cut.add(("eth0", 0, 1))
+    sim.world.network.icmp_dropped.add(0)
+    sim.run(GRACE_S - 1)
+    assert sim.owners() == ["node1"]
+    sim.run(5)
+    assert sim.owners() == ["node2"]
+    sim.run(10)
+    assert (sim.owners(), len(sim.checker.downtimes)) == (["node2"], 1)
+
+
 def test_lost_heartbeats_and_lost_gateway_do_not_stop_a_non_exclusive_group() -> None:
     sim = MajoritySim(with_ping_node(build_cluster(2)))
     sim.partition(1)
