@@ -272,8 +272,10 @@ def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
         return
     if code == Blocker.UNPROBED and progress.excuses(group.name):
         return
+    if code == "one-way" and state.peer.is_late(now_ns):
+        return  # the peer has fallen silent, and its last echo expires before the deadtime
     if f"why-{code}" in ALARMS:
-        alarm(f"why-{code}", group.name, group.lifecycle.since_ns, **build_reason_args(state, group, inputs, now_ns))
+        alarm(f"why-{code}", group.name, **build_reason_args(state, group, inputs, now_ns))
 
 
 def _add_unknown_state_alarm(

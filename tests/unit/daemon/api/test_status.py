@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 from unittest import mock
 
@@ -23,6 +24,7 @@ from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, Owners
 from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.majority import MajoritySim, cold_start, database_config
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
+from tests.support.sim.configs import build_cluster, with_ping_node
 
 
 def mismatched_file(node: SingleNode) -> str:
@@ -122,6 +124,28 @@ def test_remote_group_since_is_the_time_at_which_the_change_was_heard() -> None:
     hear(1003.0, 5, GroupRunState.UNKNOWN)  # the peer reloads
     hear(1004.0, 5, GroupRunState.STARTED)
     assert read_since() == 1002.0
+
+
+def test_loss_of_the_owner_raises_no_one_way_alarm() -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    standby = sim.node(2)
+    sim.node(1).power_off()
+    codes = set()
+    while "alarm-lost-node" not in codes:
+        sim.run(0.05)
+        codes |= {alarm.code for alarm in build_status(standby.engine, StatusInputs(), standby.now).alarms}
+    assert "why-one-way" not in codes
+
+
+def test_blocker_alarm_is_not_older_than_its_cause() -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    standby = sim.node(2)
+    started_s = time.time()
+    sim.partition(1)
+    sim.run(1)
+    alarms = build_status(standby.engine, StatusInputs(), standby.now).alarms
+    (alarm,) = (alarm for alarm in alarms if alarm.code == "why-vip-answers")
+    assert alarm.since >= started_s
 
 
 def test_resource_keeps_its_uptime_while_another_one_is_down() -> None:
