@@ -403,7 +403,8 @@ class DaemonLoop:
         self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
         resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
         self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
-        file_names = [name for _, name in resources] + [self._hooks.get_file_name(name) for name in state.groups]
+        file_names = [item.instance_name for group in definitions for item in (*group.resources, *group.disabled)]
+        file_names += [self._hooks.get_file_name(name) for name in state.groups]
         remove_unused_files(self._output_dir, file_names)
         if state.is_witness or not any(definition.all_checks for definition in definitions):
             self._tasks.stop("checks")
@@ -630,7 +631,7 @@ class DaemonLoop:
                 case protocol.ClientFlows(flows):
                     self._network.resetter.on_peer_flows(flows)
                 case protocol.ConfigAccepted():
-                    self._handover.request = None
+                    self._handover.discard_request()
                     self._pulse_has_config.set()
                 case protocol.KeysReloaded(keys):
                     self._hello = replace(self._hello, keys=keys)
@@ -755,9 +756,7 @@ class DaemonLoop:
 
     def _hand_over_if_idle(self) -> None:
         """Answer a new hbcored's pending request for a hot restart, unless a start, stop or hook is running."""
-        if self._executor.active_operations:
-            return
-        due = self._handover.take_due(clock.now_ns())
+        due = self._handover.take_due(clock.now_ns(), is_busy=self._executor.active_operations > 0)
         if self._handover.ready_digest != self._engine.state.config_sync.pending_digest:
             self._step_engine(events.ConfigPending(self._handover.ready_digest))
         if due is not None:

@@ -407,8 +407,8 @@ MESSAGES: dict[str, str] = {
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
     "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
     "in hbcore.yaml",
-    "why-node-list-differs": "not started: {peer} has not been heard, and a host with the same key has another node "
-    "list. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list or "
+    "a group's address. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
     "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
@@ -457,6 +457,7 @@ MESSAGES: dict[str, str] = {
     "group cleanup {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-suspended": "{group} stays stopped until `hbctl cluster start --all`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
@@ -672,6 +673,8 @@ MESSAGES: dict[str, str] = {
     "`hbctl cluster stop`, then start hbcored",
     "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
     "start hbcored",
+    "reload-watchdog-changed": "reload refused: ha.cf no longer names the armed watchdog, which would reset this node. "
+    "Run `hbctl cluster stop`, then start hbcored",
     "reload-keys-incompatible": "reload refused: the other nodes may not have the new key in authkeys, and would "
     "consider this node lost. Restore the file, then run `hbctl cluster rotate-key`",
     "reload-local-node-removed": "reload refused: the local node {name} is not in the new configuration. To take it "
