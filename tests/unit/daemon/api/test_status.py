@@ -129,6 +129,7 @@ def test_remote_group_since_is_the_time_at_which_the_change_was_heard() -> None:
 def test_loss_of_the_owner_raises_no_one_way_alarm() -> None:
     sim = MajoritySim(with_ping_node(build_cluster(2)))
     standby = sim.node(2)
+    assert standby.engine is not None
     sim.node(1).power_off()
     codes = set()
     while "alarm-lost-node" not in codes:
@@ -140,6 +141,7 @@ def test_loss_of_the_owner_raises_no_one_way_alarm() -> None:
 def test_blocker_alarm_is_not_older_than_its_cause() -> None:
     sim = MajoritySim(with_ping_node(build_cluster(2)))
     standby = sim.node(2)
+    assert standby.engine is not None
     started_s = time.time()
     sim.partition(1)
     sim.run(1)
