@@ -33,7 +33,7 @@ T = TypeVar("T")
 
 
 class Host(Struct, frozen=True):
-    """A connected host.
+    """A connected host. Creating one raises ControlError if it reports a name that no node can have.
 
     Attributes:
         channel: The open channel to it.
@@ -44,6 +44,11 @@ class Host(Struct, frozen=True):
     channel: AdminChannel
     survey: HostSurvey
     files: dict[str, bytes]
+
+    def __post_init__(self) -> None:
+        # Under another spelling than the configuration's, such as uppercase, a witness would get a server's secrets.
+        if values.parse_node_name(self.node) != self.node or self.node.startswith("localhost"):
+            raise ControlError("setup-bad-name", node=self.node)
 
     @property
     def node(self) -> str:
@@ -100,8 +105,6 @@ def inspect_host(channel: AdminChannel) -> Host:
         raise ControlError("not-permitted", coded("setup-not-root", node=survey.node))
     if survey.is_pacemaker:
         raise ControlError("setup-pacemaker", node=survey.node)
-    if isinstance(values.parse_node_name(survey.node), values.ParseFailure) or survey.node.startswith("localhost"):
-        raise ControlError("setup-bad-name", node=survey.node)
     return Host(channel, survey, channel.query(ReadHostFiles()).files)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.admin.channel import LocalChannel
 from hbcore.admin.cluster_nodes import require_identity
@@ -121,6 +122,13 @@ def test_new_witness_is_sent_no_secret() -> None:
     with pytest.raises(ControlError) as refusal:
         adapt_files(files | {"haresources": b"node1 db::password=x\n"}, source, make_host(3, {}))
     assert refusal.value.code == "witness-sees-password"
+
+
+def test_witness_cannot_pass_for_a_server_by_respelling_its_name() -> None:
+    witness = make_host(3, {})
+    with pytest.raises(ControlError) as refusal:
+        Host(witness.channel, replace(witness.survey, node="NODE3"), {})
+    assert refusal.value.code == "setup-bad-name"
 
 
 @pytest.mark.parametrize("host", ["node3", "NODE3.example.com", "10.0.0.3", "alias"])
