@@ -71,7 +71,7 @@ class ActorInfo(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         uid: The user ID of the client process; null if unknown.
-        login: Its login user ID, which sudo does not change; null if unknown.
+        login: If that is root, its login user ID, which sudo does not change; otherwise or if unknown, null.
         name: The user name of `login`, or of `uid` if there is no login user ID; "" if unknown.
         ssh: The origin of the client's SSH session, from SSH_CONNECTION; "" if there is none.
         tool: The name of the client program, such as "hbctl".

@@ -33,6 +33,7 @@ class CallerCredentials(Struct, frozen=True):
     Attributes:
         gids: Its primary and supplementary groups.
         login_uid: The user that logged in, which sudo does not change; None if the kernel does not record it.
+            Also None unless `uid` is root, because any process may set a login UID that is still unset.
         name: The user name of `login_uid`, or of `uid` if that is None; "" if it is not in /etc/passwd.
     """
 
@@ -58,7 +59,7 @@ def read_credentials(sock: socket.socket) -> CallerCredentials:
         OSError: The kernel has no credentials for the socket.
     """
     pid, uid, gid = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
-    login_uid = _read_login_uid(pid)
+    login_uid = _read_login_uid(pid) if uid == 0 else None
     return CallerCredentials(
         pid,
         uid,

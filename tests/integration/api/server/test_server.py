@@ -285,6 +285,24 @@ async def test_credentials_are_those_at_connect_with_all_groups(path: Path, coun
     assert credentials.gids == {65534, *groups} and credentials.uid == 65534 and credentials.name == "nobody"
 
 
+@pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
+@pytest.mark.parametrize(("uid", "name"), [(65534, "nobody"), (0, "daemon")])
+def test_login_uid_names_only_a_caller_that_is_root(path: Path, uid: int, name: str) -> None:
+    source = (
+        "import os, socket, sys; os.write(os.open('/proc/self/loginuid', os.O_WRONLY), b'1');"
+        "os.setuid(int(sys.argv[2])); socket.socket(socket.AF_UNIX).connect(sys.argv[1]); print(flush=True); input()"
+    )
+    with listen(path, ()) as sock:
+        path.chmod(0o666)
+        argv = ["/usr/bin/python3", "-I", "-c", source, str(path), str(uid)]
+        with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as child:
+            assert child.stdout is not None
+            if not child.stdout.readline():
+                pytest.skip("the login UID cannot be set here")
+            with sock.accept()[0] as accepted:
+                assert auth.read_credentials(accepted).name == name
+
+
 @pytest.mark.parametrize("flags", [0, socket.MSG_OOB], ids=["in-band", "out-of-band"])
 @pytest.mark.parametrize("is_accepted", [True, False], ids=["accepted", "in-backlog"])
 async def test_client_cannot_block_the_server_with_a_lingering_socket(
