@@ -180,7 +180,7 @@ class Engine:
         for group in self.state.groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
         for peer in peers.values():
-            self.state.overrides.merge(peer.report.overrides)
+            self.state.overrides.receive(peer.report.overrides, self.state.unix_s(now_ns))
         self._logged_peer_states = {name: _infer_logged_state(self.state, name, snapshot) for name in peers}
         if config.uses_majority:
             self._restore_votes(snapshot.votes, now_ns, resumed=resumed)

@@ -163,8 +163,9 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
     if event.duplicate or (state.uses_majority and peer.change_count == previous_change_count):
         return
     report = event.heartbeat.report
+    accepted = state.overrides.receive(report.overrides, state.unix_s(now_ns))
     # Log only overrides set by an operator, not those that a node set automatically.
-    if any(override.by not in state.config.nodes for override in state.overrides.merge(report.overrides)):
+    if any(override.by not in state.config.nodes for override in accepted):
         state.log.append(LogEvent("rules-changed", (("node", peer.name),), kind="config"))
     mismatch = any(
         other.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)

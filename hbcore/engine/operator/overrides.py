@@ -18,6 +18,8 @@ MAX_STORED_OVERRIDES = 8 * MAX_GROUPS  # every kind for every group, and room fo
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2
 FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
+_MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
+_VERSIONS_PER_SECOND = 1000
 
 
 class MaintenanceOverride(msgspec.Struct, frozen=True):
@@ -132,8 +134,17 @@ class OverrideSet:
         current = self._overrides[kind, subject]
         self.merge([msgspec.structs.replace(current, value=value, version=current.version + 1, by=by or current.by)])
 
+    def receive(self, overrides: Iterable[Override], now_s: int) -> list[Override]:
+        """Like `merge`, for a peer's overrides, but ignore versions that only a forger can have reached.
+
+        The highest version that a heartbeat can carry could never be replaced, even after a key rotation. The limit
+        rises with the Unix time `now_s`, so there is soon room above any version that was accepted.
+        """
+        limit = _MAX_GENUINE_VERSION + _VERSIONS_PER_SECOND * max(0, now_s)
+        return self.merge(override for override in overrides if override.version <= limit)
+
     def merge(self, overrides: Iterable[Override]) -> list[Override]:
-        """Merge overrides received from a peer and return those that were new or replaced a local one.
+        """Merge overrides into the set and return those that were new or replaced a local one.
 
         Subjects that exist only in the peer's configuration are accepted too; otherwise the sets would never converge.
         New keys are dropped once the set has MAX_STORED_OVERRIDES entries.

@@ -6,6 +6,7 @@ import pytest
 
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
+from hbcore.links.codec.fields import U63
 from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override
 
 
@@ -44,6 +45,18 @@ def test_merge_keeps_the_higher_version_and_breaks_ties_consistently() -> None:
     batches = first.select_batch(0), second.select_batch(0)
     assert first.merge(batches[1]) and not second.merge(batches[0])
     assert first.all() == second.all() == (mode_override(7, by="bob"),)
+
+
+@pytest.mark.parametrize("now_s", [0, 1_800_000_000])
+def test_command_replaces_the_highest_version_that_a_forger_can_plant(now_s: int) -> None:
+    local, peer = OverrideSet(), OverrideSet()
+    for bit in reversed(range(63)):
+        forged = mode_override(local.max_version | 1 << bit)
+        local.receive([forged], now_s)
+        peer.receive([forged], now_s)
+    local.put("mode", "node1", "online", now_s=now_s)
+    assert peer.receive(local.all(), now_s + 1) and peer.value("mode", "node1") == "online"
+    assert peer.max_version <= U63
 
 
 def test_full_set_rejects_new_subjects_but_accepts_updates() -> None:
