@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_drop_ins
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, find_unit_name, list_drop_ins
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
@@ -112,6 +112,7 @@ class ResourceRunner:
         run_source_address: Callable[[Resource, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
+        has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
 
@@ -129,7 +130,9 @@ class ResourceRunner:
             run_source_address: Likewise for IPsrcaddr, given the resource.
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
+            has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
+        self._has_systemd = has_systemd
         self._run_director = run_director
         self._find_full_disks = find_full_disks
         self.run_drbd = run_drbd
@@ -346,6 +349,10 @@ class ResourceRunner:
                 outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
                 return (outcome, "secret-file-unusable", args), None
         result = await self._execute_script(agent, resource, operation, timeout_ns)
+        has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
+        unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
+        if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
+            return survivors, result
         details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result
@@ -406,7 +413,7 @@ def prepare_run(
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
     args = route.build_parameters(agent, operation) if agent.name == route.AGENT else agent.args
-    ocf_env = ocf.build_environment(agent.name, resource.name, args, timeout_ns, scratch_dir, paths.ocf_root)
+    ocf_env = ocf.build_environment(agent.name, resource.instance_name, args, timeout_ns, scratch_dir, paths.ocf_root)
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

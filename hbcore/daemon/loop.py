@@ -66,6 +66,7 @@ from hbcore.host.net import source_routes
 from hbcore.host.process import async_writer, instance_lock, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
+from hbcore.host.services import has_systemd
 from hbcore.host.storage import free_space, node_state
 from hbcore.host.storage.resource_records import RecordStore
 from hbcore.host.storage.secret_files import SecretResolver
@@ -190,6 +191,7 @@ class DaemonLoop:
             run_source_address=source_routes.run_operation,
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
+            has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(
             self._runtime / OUTPUT_FILE, self._runner.outputs, self._engine.state.groups, resumed=hello.resumed
