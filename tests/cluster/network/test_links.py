@@ -18,9 +18,11 @@ from tests.support.cluster.queries import (
     HOST,
     alarms,
     group_status,
+    last_event_id,
     peer_contact,
     reset_cluster,
     until,
+    wait_event,
     wait_two_way,
     write_file,
 )
@@ -178,9 +180,13 @@ def test_unplugged_cable_is_diagnosed_as_no_carrier(c: Cluster) -> None:
 def test_key_mismatch_is_diagnosed(c: Cluster) -> None:
     keys = c.directory("node2", "config") / "authkeys"
     old = keys.read_text()
+    c.cut_heartbeats()  # a node that is in contact with its peer refuses a replaced key
+    until(lambda: peer_contact(c, "node1") == peer_contact(c, "node2") == "lost")
+    after = last_event_id(c, "node2")
     write_file(keys, KEYS.format("anotherkeyanotherkey"))
     c.kill("node2", "pulse", "HUP")
-    until(lambda: peer_contact(c, "node1") == "lost")
+    wait_event(c, "node2", "authkeys-reloaded", after)
+    c.heal()
     wait_diagnosis(c, "node1", "key 2 differs between the nodes")
     write_file(keys, old)
     c.kill("node2", "pulse", "HUP")
