@@ -13,7 +13,7 @@ from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, SECOND, ClusterConfig, OnFail, Resource, ResourcePolicy
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, OnFail, Resource, ResourcePolicy
 from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.events import OperationOutcome
 from hbcore.model.timing import PROFILES
@@ -187,6 +187,15 @@ def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig,
         assert (c.fenced, c.hosts) == (1, ["node2"])
     else:
         assert c.operations == []
+
+
+@pytest.mark.system
+def test_missing_agent_does_not_stop_a_group_with_manual_failover(config: ClusterConfig) -> None:
+    group = replace(config.groups[0], takeover_delay_ns=MANUAL_TAKEOVER)
+    c = Cluster(replace(config, groups=(group,))).boot(15)
+    c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED, failing=STOP)
+    c.run(75)
+    assert (c.operations, c.hosts) == ([], ["node1"])
 
 
 def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
