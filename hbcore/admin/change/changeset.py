@@ -139,16 +139,19 @@ class Changeset(Struct, frozen=True):
         """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
 
         By default a group is named after its first resource, so changing that resource renames the group. A new name
-        continues a removed one with which it shares a resource. The rest are paired in order, if their numbers agree.
+        continues the removed one with which it shares the most resources. The rest are paired in order, if their
+        numbers agree.
         """
         before = _collect_resource_keys(self.before)
         after = _collect_resource_keys(self.after)
         old_names = [name for name in before if name not in after]
-        renamed = {
-            name: next((old for old in old_names if before[old] & keys), "")
-            for name, keys in after.items()
-            if name not in before
-        }
+        renamed: dict[str, str] = {}
+        for name, keys in after.items():
+            if name not in before:
+                # Several groups may have the same service, so a tie goes to a name that has no successor yet.
+                scores = {old: (len(before[old] & keys), old not in renamed.values()) for old in old_names}
+                related = [old for old in old_names if before[old] & keys]
+                renamed[name] = max(related, key=scores.__getitem__, default="")
         unmatched_new = [name for name, old in renamed.items() if not old]
         unmatched_old = [name for name in old_names if name not in renamed.values()]
         if len(unmatched_new) == len(unmatched_old):
