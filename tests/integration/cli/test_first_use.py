@@ -54,7 +54,7 @@ def error_text(result: subprocess.CompletedProcess[str]) -> str:
 
 
 def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
-    assert "did you mean check?" in error_text(hbctl("chekc"))
+    assert "did you mean status?" in error_text(hbctl("stauts"))
     no_match = error_text(hbctl("frob"))
     assert "did you mean" not in no_match and "'frob' is not recognized; choose from status, events" in no_match
 
