@@ -56,7 +56,8 @@ def explain_error(error: click.UsageError) -> str:
             "usage-equivalent", value=word, software=equivalent.software, line=equivalent.replacement, remark=remark
         )
     if suggestions := suggest_commands(error.parent, error.words)[:MAX_SUGGESTIONS]:
-        return format_message("usage-nearest", value=word, closest=format_message("usage-or").join(suggestions))
+        typed = f"{error.parent} {word}".lstrip()  # the word alone may be the suggestion, as in `node standby`
+        return format_message("usage-nearest", value=typed, closest=format_message("usage-or").join(suggestions))
     return format_message("usage-invalid-choice", value=word, known=", ".join(tree.summarize_children(error.parent)))
 
 

@@ -246,6 +246,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
         (["stauts"], 2, "did you mean status?"),
         (["group", "mvoe", "vip"], 2, "did you mean group move?"),
+        (["node", "standby"], 2, "'node standby'"),
         (["standby", "--timeout", "0"], 2, "--timeout"),
         (["standby", "--timeout", "x"], 2, "--timeout"),
         (["events", "--limit", "x"], 2, "--limit"),
