@@ -839,7 +839,8 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     for node, report in reports.items():
         if report.failed or report.is_blocked:
             steps.append(PlanStep("override", group.name, node, "", -1, "plan-failures-cleared"))
-    if group.failback.manual:
+    is_displaced = group.is_owner and group.failback.unplanned
+    if group.failback.manual or (is_displaced and group.failback.count_recent(state.unix_s(now_ns))):
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-resumed"))
     if group.election.unlisted_node:
         steps.append(
