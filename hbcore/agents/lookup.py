@@ -31,6 +31,7 @@ DRBDADM = Path("/sbin/drbdadm")  # stands for the built-in agent; `hbcore.drbd` 
 IPVSADM_RULE_FILES = ("/etc/sysconfig/ipvsadm", "/etc/ipvsadm.rules")  # the defaults of Red Hat and Debian
 DROP_IN_DIR = Path("/run/systemd/system")  # cleared by a reboot, which also stops the units
 DROP_IN_NAME = "50-hbcored.conf"  # see `hbcore.agents.systemd`
+SYSV_UNIT_DIR = "/run/systemd/generator.late"  # see systemd-sysv-generator(8)
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
     for path in (
@@ -39,7 +40,7 @@ UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
         "/lib/systemd/system",
         "/usr/lib/systemd/system",
         "/usr/local/lib/systemd/system",
-        "/run/systemd/generator.late",
+        SYSV_UNIT_DIR,
     )
 )
 # The names of the same service on Red Hat, on Debian and upstream.
@@ -238,6 +239,15 @@ def find_unit_name(agent: ResolvedAgent | MissingAgent) -> str:
     if agent.kind is AgentClass.LSB or agent.path.resolve().parent == INIT_DIR.resolve():
         return f"{agent.path.name.removesuffix('.sh')}.service"
     return ""
+
+
+def find_init_script(unit: str) -> ResolvedAgent | None:
+    """Return the init script from which systemd has generated a unit, or None for any other unit."""
+    if not os.path.isfile(Path(SYSV_UNIT_DIR, unit)):
+        return None
+    name = unit.removesuffix(".service")
+    paths = (INIT_DIR / name, INIT_DIR / f"{name}.sh")
+    return next((ResolvedAgent(AgentClass.LSB, path) for path in paths if check_executable(path) is None), None)
 
 
 def map_units(groups: Iterable[GroupDef], paths: AgentPaths) -> dict[Resource, str]:

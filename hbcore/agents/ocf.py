@@ -88,7 +88,13 @@ def _list_providers(root: Path) -> list[str]:
 
 
 def build_environment(
-    agent: str, instance: str, params: Sequence[str], timeout_ns: int, scratch_dir: Path, root: Path = DEFAULT_ROOT
+    agent: str,
+    instance: str,
+    params: Sequence[str],
+    timeout_ns: int,
+    scratch_dir: Path,
+    root: Path = DEFAULT_ROOT,
+    interval_ns: int = 0,
 ) -> Mapping[str, str]:
     """Return the OCF environment variables for one call of an agent.
 
@@ -99,6 +105,7 @@ def build_environment(
         timeout_ns: The operation's timeout, which the agent receives in milliseconds.
         scratch_dir: An existing directory in which agents keep state until the next boot (HA_RSCTMP).
         root: The OCF_ROOT directory.
+        interval_ns: The interval of a recurring monitor. With 0, a monitor is a probe, in which agents skip checks.
     """
     provider, _, name = agent.partition(":")
     pairs = (param.partition("=") for param in params)
@@ -110,7 +117,7 @@ def build_environment(
         "OCF_RESOURCE_PROVIDER": provider,
         "OCF_RESOURCE_TYPE": name,
         "OCF_RESKEY_CRM_meta_timeout": str(timeout_ns // 1_000_000),
-        "OCF_RESKEY_CRM_meta_interval": "0",  # a probe: agents report "not running" if a prerequisite is missing
+        "OCF_RESKEY_CRM_meta_interval": str(interval_ns // 1_000_000),
         "HA_RSCTMP": str(scratch_dir),
         **{f"OCF_RESKEY_{key}": value for key, _, value in pairs},
     }

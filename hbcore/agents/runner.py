@@ -20,14 +20,22 @@ from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output, route
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, find_unit_name, list_drop_ins
+from hbcore.agents.lookup import (
+    AgentPaths,
+    MissingAgent,
+    ResolvedAgent,
+    find_agent,
+    find_init_script,
+    find_unit_name,
+    list_drop_ins,
+)
 from hbcore.agents.orphans import HungOperation
 from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
 from hbcore.agents.search_path import UNREADABLE
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
-from hbcore.model.events import UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
+from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
 from hbcore.redact import redact_secrets
 
 if TYPE_CHECKING:
@@ -163,6 +171,9 @@ class ResourceRunner:
         timeout_ns: int,
         not_after_ns: int = 0,
         group: str = "",
+        *,
+        interval_ns: int = 0,
+        is_exclusive: bool = True,
     ) -> OperationFinished:
         """Run one operation on a resource that is not an address.
 
@@ -176,6 +187,8 @@ class ResourceRunner:
             timeout_ns: The time limit, which does not include waiting for earlier operations.
             not_after_ns: The latest time at which the operation may begin, or 0 for no limit.
             group: The name of the resource's group, for messages and `outputs`.
+            interval_ns: See `ocf.build_environment`.
+            is_exclusive: See `SystemdDriver.run`.
 
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
@@ -192,6 +205,9 @@ class ResourceRunner:
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
         requested_ns = self._now_ns()
+        request = effects.RunOperation(
+            op_id, group, resource, operation, timeout_ns, not_after_ns, interval_ns, is_exclusive
+        )
         script_result = None
         if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
             stale_status.kill()
@@ -200,13 +216,10 @@ class ResourceRunner:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
                 agent = find_agent(resource, self._paths)
-                result, script_result = await self._run_agent(agent, resource, operation, timeout_ns)
-        return self._finish_operation(
-            effects.RunOperation(op_id, group, resource, operation, timeout_ns),
-            requested_ns,
-            result,
-            script_result,
-        )
+                result, script_result = await self._run_agent(agent, request)
+                if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
+                    result, script_result = failure
+        return self._finish_operation(request, requested_ns, result, script_result)
 
     async def run_addresses(
         self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
@@ -316,13 +329,19 @@ class ResourceRunner:
                     os.truncate(entry.path, 0)
 
     async def _run_agent(
-        self, agent: ResolvedAgent | MissingAgent, resource: Resource, operation: str, timeout_ns: int
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
     ) -> tuple[OperationResult, ScriptResult | None]:
+        resource = request.resource
+        operation = request.operation
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
-        timeout_s = timeout_ns / 1e9
+        timeout_s = request.timeout_ns / 1e9
         if hung := self._poll_hung(_get_service_key(resource)):
             args = {"resource": resource.name, "operation": operation, "previous_operation": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
+        # systemd can monitor and stop a unit whose file has been removed.
+        if resource.agent == "systemd" and (self._has_systemd or isinstance(agent, ResolvedAgent)):
+            systemd = self._get_systemd()
+            return await systemd.run(resource.kind, operation, timeout_s, is_exclusive=request.is_exclusive), None
         if isinstance(agent, MissingAgent):
             args = {"kind": resource.kind, "path": agent.path or "-"}
             if agent.code == UNREADABLE:
@@ -337,10 +356,8 @@ class ResourceRunner:
             if self.run_drbd is None:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
             return await self.run_drbd(resource.drbd_resource, operation, timeout_s), None
-        if agent.kind is AgentClass.SYSTEMD:
-            return await self._get_systemd().run(agent.name, operation, timeout_s), None
         if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
-            await self._run_agent(agent, resource, "stop", timeout_ns)
+            await self._run_agent(agent, replace(request, operation="stop"))
         if self._secrets is not None:
             try:
                 agent = replace(agent, args=self._secrets.resolve(agent.args, resource.secrets))
@@ -348,20 +365,37 @@ class ResourceRunner:
                 args = {"path": str(error.filename), "reason": error.strerror or ""}
                 outcome = error_outcome
                 if operation == "status":
-                    outcome = await self._probe_without_secrets(agent, resource, timeout_ns)
+                    outcome = await self._probe_without_secrets(agent, request)
                 return (outcome, "secret-file-unusable", args), None
-        result = await self._execute_script(agent, resource, operation, timeout_ns)
+        result = await self._execute_script(agent, request)
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
         unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
         if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
             return survivors, result
         details = await self._summarize_script(result, operation)
-        message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
+        message = _describe_result(result, agent.path, operation, request.timeout_ns, details or "-")
         return (result.outcome, *message), result
 
-    async def _probe_without_secrets(
-        self, agent: ResolvedAgent, resource: Resource, timeout_ns: int
-    ) -> OperationOutcome:
+    async def _detect_dead_service(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
+    ) -> tuple[OperationResult, ScriptResult] | None:
+        """Return a failure if the unit of an init script has no processes, and the script itself says "stopped".
+
+        Such a unit stays active when its service dies (RemainAfterExit=), and the script's status action normally
+        reports only that. The outcome is not STOPPED, because systemd ignores a start until the unit has been stopped.
+        """
+        unit = find_unit_name(agent) if self._has_systemd and not request.resource.args else ""
+        script = find_init_script(unit) if unit else None
+        if script is None or not await self._get_systemd().is_empty(unit, request.timeout_ns / 1e9):
+            return None
+        result = await self._execute_script(script, request, SYSTEMCTL_SKIP_REDIRECT="1")
+        if result.outcome is not OperationOutcome.STOPPED:
+            return None
+        summary = output.summarize_output(result.output) or "-"
+        message = _describe_result(result, script.path, request.operation, request.timeout_ns, summary)
+        return (OperationOutcome.FAILED, *message), result
+
+    async def _probe_without_secrets(self, agent: ResolvedAgent, request: effects.RunOperation) -> OperationOutcome:
         """Return NOT_INSTALLED if an OCF agent says "not running" without its secret parameters, otherwise NOT_READY.
 
         A standby that lacks a secret must not keep the group from the other nodes. No other answer is believed, because
@@ -369,19 +403,25 @@ class ResourceRunner:
         """
         if agent.kind is not AgentClass.OCF:
             return OperationOutcome.NOT_READY
-        secret_names = {name for name, _ in resource.secrets}
+        secret_names = {name for name, _ in request.resource.secrets}
         args = tuple(arg for arg in agent.args if arg.partition("=")[0] not in secret_names)
-        result = await self._execute_script(replace(agent, args=args), resource, "status", timeout_ns)
+        result = await self._execute_script(replace(agent, args=args), request)
         if result.outcome is OperationOutcome.STOPPED:
             return OperationOutcome.NOT_INSTALLED
         return OperationOutcome.NOT_READY
 
     async def _execute_script(
-        self, agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int
+        self, agent: ResolvedAgent, request: effects.RunOperation, **variables: str
     ) -> ScriptResult:
         """Run an agent's script, keeping track of a status operation while it runs and of one that hangs."""
+        resource = request.resource
+        operation = request.operation
+        timeout_ns = request.timeout_ns
         key = _get_service_key(resource)
-        run = prepare_run(agent, resource, operation, timeout_ns, self._environment, self.scratch_dir, self._paths)
+        env = {**self._environment, **variables}
+        run = prepare_run(
+            agent, resource, operation, timeout_ns, env, self.scratch_dir, self._paths, request.interval_ns
+        )
         if operation == "status":
             self._status_runs[key] = run
         try:
@@ -427,12 +467,15 @@ def prepare_run(
     env: Mapping[str, str],
     scratch_dir: Path,
     paths: AgentPaths,
+    interval_ns: int = 0,
 ) -> ScriptRun:
     """Return the call of a script or OCF agent whose secrets are resolved. `scratch_dir` is its HA_RSCTMP."""
     if agent.kind is not AgentClass.OCF:
         return ScriptRun(agent.path, agent.kind, agent.args, operation, env)
     args = route.build_parameters(agent, operation) if agent.name == route.AGENT else agent.args
-    ocf_env = ocf.build_environment(agent.name, resource.instance_name, args, timeout_ns, scratch_dir, paths.ocf_root)
+    ocf_env = ocf.build_environment(
+        agent.name, resource.instance_name, args, timeout_ns, scratch_dir, paths.ocf_root, interval_ns
+    )
     return ScriptRun(agent.path, agent.kind, (), operation, {**env, **ocf_env})
 
 

@@ -82,12 +82,13 @@ class SystemdDriver:
         self._connect_lock = asyncio.Lock()
         self._job_results: dict[str, asyncio.Future[str]] = {}
 
-    async def run(self, unit: str, operation: str, timeout_s: float) -> UnitResult:
+    async def run(self, unit: str, operation: str, timeout_s: float, *, is_exclusive: bool = True) -> UnitResult:
         """Run "start", "stop" or "status" on a unit, with the outcomes of `ResourceRunner.run`.
 
-        Timeouts and bus errors are reported in the result, not raised.
+        Timeouts and bus errors are reported in the result, not raised. The processes that a failed unit leaves behind
+        matter only if its group `is_exclusive`, or if they hang.
         """
-        handlers: dict[str, Callable[[str], Awaitable[UnitResult]]] = {
+        handlers: dict[str, Callable[[str, bool], Awaitable[UnitResult]]] = {
             "start": self._start,
             "stop": self._stop,
             "status": self._monitor,
@@ -95,7 +96,7 @@ class SystemdDriver:
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         try:
             async with asyncio.timeout(timeout_s):
-                return await handlers[operation](unit)
+                return await handlers[operation](unit, is_exclusive)
         except TimeoutError:
             args = {"unit": unit, "operation": operation, "action": ACTIONS[operation], "seconds": f"{timeout_s:g}"}
             return OperationOutcome.UNKNOWN, "unit-timeout", args
@@ -111,10 +112,17 @@ class SystemdDriver:
         """
         with contextlib.suppress(DBusError, OSError, EOFError):  # including TimeoutError
             async with asyncio.timeout(timeout_s):
-                outcome, code, args = await self._status(unit)
+                outcome, code, args = await self._status(unit, is_exclusive=True)
             if code in SURVIVOR_CODES:
                 return outcome, code, args
         return None
+
+    async def is_empty(self, unit: str, timeout_s: float) -> bool:
+        """True if systemd says that the unit has no processes."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                return not await self._list_pids(unit)
+        return False
 
     async def remove_drop_ins(self, units: Iterable[str]) -> None:
         """Return units to systemd's control. Errors are ignored, because the next reboot has the same effect."""
@@ -131,14 +139,14 @@ class SystemdDriver:
 
     # -- Operations ----------------------------------------------------------------------------------------------------
 
-    async def _start(self, unit: str) -> UnitResult:
-        _, code, args = await self._status(unit)
+    async def _start(self, unit: str, is_exclusive: bool) -> UnitResult:
+        _, code, args = await self._status(unit, is_exclusive)
         if code in SURVIVOR_CODES:
             return OperationOutcome.FAILED, code, args
         await self._install_drop_in(unit)
         return await self._run_job("StartUnit", unit, "start")
 
-    async def _stop(self, unit: str) -> UnitResult:
+    async def _stop(self, unit: str, is_exclusive: bool) -> UnitResult:
         """Stop a unit and verify its state, because it may have been restarted or may hang after the job."""
         try:
             job_result = await self._run_job("StopUnit", unit, "stop")
@@ -148,22 +156,22 @@ class SystemdDriver:
             job_result = OperationOutcome.OK, "unit-state", {"unit": unit, "state": "inactive"}
         if job_result[0] is not OperationOutcome.OK:
             return job_result
-        outcome, code, args = await self._status(unit)
+        outcome, code, args = await self._status(unit, is_exclusive)
         if outcome is OperationOutcome.STOPPED:
             return job_result
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
 
-    async def _monitor(self, unit: str) -> UnitResult:
+    async def _monitor(self, unit: str, is_exclusive: bool) -> UnitResult:
         """Return the status. A running unit gets the drop-in too, because an adopted one is never started.
 
         As in Pacemaker, a unit that is starting or stopping is pending, not failed, so this waits for the result.
         """
-        result = await self._status(unit)
+        result = await self._status(unit, is_exclusive)
         if not self._adopts_units:
             return result
         while await self._is_pending(unit, result):
             await asyncio.sleep(PENDING_POLL_S)
-            result = await self._status(unit)
+            result = await self._status(unit, is_exclusive)
         if result[0] is OperationOutcome.RUNNING:
             with contextlib.suppress(DBusError):  # a refused reload says nothing about the unit
                 await self._install_drop_in(unit)
@@ -183,14 +191,14 @@ class SystemdDriver:
         )
         return reply.value
 
-    async def _status(self, unit: str) -> UnitResult:
+    async def _status(self, unit: str, is_exclusive: bool) -> UnitResult:
         """Return the unit's state. An inactive or failed unit is UNKNOWN while its service may still be running."""
         active_state = str(await self._read_property(unit, "ActiveState"))
         outcome = exit_status.classify_unit_state(active_state)
         if outcome is OperationOutcome.STOPPED and (pids := await self._list_pids(unit)):
             if hung := await _select_hung(pids):
                 return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, hung))}
-            if active_state == "failed" and await self._is_abandoned(unit):
+            if is_exclusive and active_state == "failed" and await self._is_abandoned(unit):
                 return OperationOutcome.UNKNOWN, "unit-survives", {"unit": unit, "pids": ", ".join(map(str, pids))}
         return outcome, "unit-state", {"unit": unit, "state": active_state}
 

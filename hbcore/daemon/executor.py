@@ -156,7 +156,14 @@ class EffectExecutor:
             return
         self.active_operations += run.operation != "status"
         result = await self._runner.run(
-            run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group
+            run.op,
+            run.resource,
+            run.operation,
+            run.timeout_ns,
+            run.not_after_ns,
+            run.group,
+            interval_ns=run.interval_ns,
+            is_exclusive=run.is_exclusive,
         )
         self.active_operations -= run.operation != "status"
         self._step(*await self._mark_hung_mounts([run], [result]))

@@ -192,6 +192,8 @@ class RunOperation(Struct, frozen=True, tag="run-operation"):
     operation: str  # start | stop | status
     timeout_ns: int
     not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
+    interval_ns: int = 0  # of a recurring monitor; 0 for a probe and any other operation
+    is_exclusive: bool = True  # the group is exclusive
 
 
 class RunHook(Struct, frozen=True, tag="run-hook"):

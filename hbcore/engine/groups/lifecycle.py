@@ -852,7 +852,19 @@ class GroupLifecycle:
         if entry.resource.is_notifier:
             timeout_ns = min(timeout_ns, NOTIFY_TIMEOUT_NS)
         action = operation.value if operation in (Operation.START, Operation.STOP) else "status"
-        return RunOperation(op, self.log.group, entry.resource, action, timeout_ns, not_after_ns)
+        interval_ns = entry.resource.policy.monitor_ns if self._is_recurring_monitor(entry) else 0
+        return RunOperation(
+            op, self.log.group, entry.resource, action, timeout_ns, not_after_ns, interval_ns, self.exclusive
+        )
+
+    def _is_recurring_monitor(self, entry: ResourceState) -> bool:
+        """True if the pending operation checks a resource that the cluster runs, also after a restart of hbcored.
+
+        Route is always probed. Its monitor takes a lost address for a hard error, but both are restored in place.
+        """
+        if self.phase is GroupPhase.MAINTENANCE or entry.is_stop_confirmed or entry.resource.is_route:
+            return False
+        return entry.operation in (Operation.MONITOR, Operation.PROBE) and entry.record is RecordStage.STARTED
 
     # -- Results -------------------------------------------------------------------------------------------------------
 

@@ -223,3 +223,9 @@ def test_units_and_init_scripts_are_resolved_by_agent_class(site: AgentSandbox) 
     )
     assert resolve("lsb", "mydb") == ResolvedAgent(AgentClass.LSB, init / "mydb")
     assert resolve("lsb", "mydbb") == MissingAgent("script-missing", "mydbb", suggestion="mydb")
+
+
+async def test_agent_gets_the_interval_of_a_recurring_monitor(site: AgentSandbox) -> None:
+    site.agent("tells", '#!/bin/sh\n[ "$OCF_RESKEY_CRM_meta_interval" = 2000 ]\n')
+    result = await site.runner().run(1, echo_resource(), "status", TIMEOUT_NS, interval_ns=2 * SECOND)
+    assert result.outcome is OperationOutcome.RUNNING

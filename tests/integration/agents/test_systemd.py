@@ -171,6 +171,7 @@ async def test_service_that_outlives_its_stop_is_not_stopped(
     assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.UNKNOWN
     assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.FAILED
     assert await units.find_survivors(UNIT, 5) is not None
+    assert (await units.run(UNIT, "stop", 5, is_exclusive=False))[0] is OperationOutcome.OK
     there.processes = []
     assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.OK
     assert await units.find_survivors(UNIT, 5) is None

@@ -36,12 +36,14 @@ class Cluster(MajorityChecker):
     Attributes:
         operations: The starts and stops of services during the last `run`, such as "node1 stop db".
         queried: The services whose status action has ever been run.
+        intervals_ns: The interval that each node has last given to a status action.
     """
 
     def __init__(self, config: ClusterConfig) -> None:
         super().__init__()
         self.operations: list[str] = []
         self.queried: set[str] = set()
+        self.intervals_ns: dict[str, int] = {}
         self._inputs = {node: StatusInputs() for node in config.nodes}
         self.first, self.second, *_ = SimWorld(config, self).machines
 
@@ -54,6 +56,7 @@ class Cluster(MajorityChecker):
                 continue
             if run.operation == "status":
                 self.queried.add(run.resource.name)
+                self.intervals_ns[machine.name] = run.interval_ns
                 continue
             self.operations.append(f"{machine.name} {run.operation} {run.resource.name}")
             assert run.operation == "stop" or run.group != GROUP or set(self.hosts) <= {machine.name}
@@ -196,6 +199,13 @@ def test_missing_agent_does_not_stop_a_group_with_manual_failover(config: Cluste
     c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED, failing=STOP)
     c.run(75)
     assert (c.operations, c.hosts) == ([], ["node1"])
+
+
+def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (POLICY.monitor_ns, 0)
+    c.run(4, "move", "node2")
+    assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (0, POLICY.monitor_ns)
 
 
 def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
