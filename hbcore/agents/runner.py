@@ -19,7 +19,7 @@ from weakref import WeakValueDictionary
 from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output, route
-from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.exit_status import OCF_PARAMETER_ERRORS, AgentClass
 from hbcore.agents.lookup import (
     AgentPaths,
     MissingAgent,
@@ -396,17 +396,18 @@ class ResourceRunner:
         return (OperationOutcome.FAILED, *message), result
 
     async def _probe_without_secrets(self, agent: ResolvedAgent, request: effects.RunOperation) -> OperationOutcome:
-        """Return NOT_INSTALLED if an OCF agent says "not running" without its secret parameters, otherwise NOT_READY.
+        """Return NOT_INSTALLED, as for a missing agent, or NOT_READY if there is a sign that the service is running.
 
-        A standby that lacks a secret must not keep the group from the other nodes. No other answer is believed, because
-        the missing password may be its cause. A script is not run, because its arguments are positional.
+        A standby that lacks a secret must not keep the group from the other nodes. An OCF agent is asked without its
+        secret parameters; a generic error may then be a refused login. A script is not run, because its arguments are
+        positional.
         """
         if agent.kind is not AgentClass.OCF:
-            return OperationOutcome.NOT_READY
+            return OperationOutcome.NOT_INSTALLED
         secret_names = {name for name, _ in request.resource.secrets}
         args = tuple(arg for arg in agent.args if arg.partition("=")[0] not in secret_names)
         result = await self._execute_script(replace(agent, args=args), request)
-        if result.outcome is OperationOutcome.STOPPED:
+        if result.outcome is OperationOutcome.STOPPED or result.exit_code in OCF_PARAMETER_ERRORS:
             return OperationOutcome.NOT_INSTALLED
         return OperationOutcome.NOT_READY
 

@@ -32,7 +32,7 @@ class OperationOutcome(StrEnum):
     REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
     LATE = "late"  # not run: `not_after_ns` had passed
     NOT_READY = "unready"  # not run: this host lacks a required device, subnet or secret, or a current replica
-    NOT_INSTALLED = "not-installed"  # status: this host lacks the agent, or the secret of a stopped service
+    NOT_INSTALLED = "not-installed"  # status: this host lacks the agent, or a secret that it needs
 
 
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)

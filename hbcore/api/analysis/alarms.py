@@ -270,6 +270,7 @@ ALARMS: dict[str, AlarmKind] = {
     "why-address-device-down":      AlarmKind("cannot-run", "warning", "group", LATER, "isolation"),
     "alarm-disk-missing":           AlarmKind("cannot-run", "warning", "group", LATER),
     "why-sbd-stopped":              AlarmKind("cannot-run", "warning", "group", LATER),
+    "alarm-not-installed":          AlarmKind("cannot-run", "warning", "group", LATER),
     "why-script-missing-here":      AlarmKind("cannot-run", "warning", "group", LATER),
     "why-secret-missing-here":      AlarmKind("cannot-run", "warning", "group", LATER),
     "why-start-failed-here":        AlarmKind("service-failed", "critical", "group", SOON, is_redundancy_only=True),

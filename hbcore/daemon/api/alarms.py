@@ -353,6 +353,14 @@ def _add_resource_alarms(state: EngineState, group: Group, alarm: RaiseAlarm) ->
     ):
         if entry := next((entry for entry in lifecycle.resources if entry.finding is finding), None):
             alarm(code, group.name, resource=entry.resource.name, detail=entry.detail, **args)
+    definition = group.definition
+    if not group.exclusive or state.node_name not in definition.prefer:  # no periodic probe would end the alarm
+        return
+    if definition.runs_with or definition.starts_after:  # like an earlier service, they may mount the software
+        return
+    first = next((entry for entry in lifecycle.resources if entry.resource.is_service), None)
+    if first is not None and first.lacks_software and first.resource.is_monitored and not first.is_shared:
+        alarm("alarm-not-installed", group.name, resource=first.resource.name, **args)
 
 
 def _add_overdue_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import dropwhile, takewhile
 
+from hbcore.engine.groups.blockers import SCRIPT_MISSING
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.resource_state import (
     EARLY_MONITOR_NS,
@@ -874,6 +875,7 @@ class GroupLifecycle:
         if entry is None:
             return False
         entry.op, entry.detail = 0, event.detail or entry.detail
+        entry.track_installation(event)
         RESULT_HANDLERS[entry.operation](self, now_ns, entry, event)
         return True
 
@@ -1039,7 +1041,7 @@ class GroupLifecycle:
         self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
         has_exited = event.outcome is OperationOutcome.FAILED  # as opposed to a timeout
         entry.is_dead = entry.is_dead and has_exited
-        if self.exclusive and not self._may_restart_unstopped(entry):
+        if self.exclusive and not self._may_restart_unstopped(entry) and not entry.lacks_software:
             self._retry_stop(now_ns, entry)
         elif entry.resource.policy.has_status:
             entry.operation = Operation.VERIFY_STOP
@@ -1058,6 +1060,13 @@ class GroupLifecycle:
         entry.is_dead = entry.is_dead and outcome is OperationOutcome.STOPPED
         if not self.exclusive and outcome in NOT_RUNNING_OUTCOMES:  # as in heartbeat's ResourceManager
             self._record_stopped(now_ns, entry)
+        elif entry.lacks_software:  # Pacemaker would not have tried the start
+            self._record_stopped(now_ns, entry)
+        elif outcome is OperationOutcome.NOT_INSTALLED and self._may_abandon(entry):
+            self.failed = True
+            self._record_stopped(now_ns, entry)
+            if self.phase is GroupPhase.RECOVERING:
+                self.begin_stop(now_ns, AfterStop.RELEASE, SCRIPT_MISSING)
         elif not self.exclusive and not entry.has_run:  # a broken agent must not keep the group from the other nodes
             self.failed = True
             self._record_stopped(now_ns, entry)
@@ -1068,6 +1077,12 @@ class GroupLifecycle:
             entry.record = RecordStage.STARTING  # a release still needs a stop, but no stop is unfinished
         else:
             self._retry_stop(now_ns, entry)
+
+    def _may_abandon(self, entry: ResourceState) -> bool:
+        """True if a resource without an agent would otherwise block the move or recovery of a non-exclusive group."""
+        if self.exclusive or entry.is_obsolete or entry.stop_failures < STOP_RETRIES:
+            return False
+        return self.phase is GroupPhase.RECOVERING or self.after_stop is AfterStop.RELEASE
 
     def _record_stopped(self, now_ns: int, entry: ResourceState) -> None:
         """Record a successful stop. If the group was blocked by that resource, its stop continues."""

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND, OnFail, Resource
 from hbcore.model.effects import RecordStage
-from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationOutcome
+from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
 
 STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is repeated
 EARLY_MONITOR_NS = SECOND  # a service that crashes soon after a start, or outlives a stop, is noticed after this long
@@ -83,6 +83,9 @@ class ResourceState(Struct):
     is_obsolete: bool = False  # a change of the configuration requires its stop
     is_deferred: bool = False  # it is new, or follows a new resource, and must not start yet
     is_unprobed: bool = False  # it is deferred, and counts as stopped only because this group has not started it
+    lacks_software: bool = (
+        False  # the OCF agent said "not installed" before any start, and has refused everything since
+    )
     finding: MonitorFinding | None = None
     has_timed_out: bool = False  # the last status action had no result, and is repeated once
     verified_ns: int = 0  # when the status last said "running"
@@ -208,6 +211,14 @@ class ResourceState(Struct):
 
     def schedule_early_monitor(self, now_ns: int) -> None:
         self.schedule_monitor(now_ns, min(EARLY_MONITOR_NS, self.resource.policy.monitor_ns))
+
+    def track_installation(self, event: OperationFinished) -> None:
+        """Update `lacks_software`. It is never set once there is a record: a service can outlive its program."""
+        if not event.is_hard_error:
+            self.lacks_software = False
+        elif self.operation not in (Operation.START, Operation.STOP):
+            is_unstarted = self.record is None or self.lacks_software
+            self.lacks_software = is_unstarted and event.outcome is OperationOutcome.STOPPED
 
     def interpret(self, now_ns: int, outcome: OperationOutcome) -> OperationOutcome:
         """Remember a status result, and return its meaning given the earlier ones.

@@ -76,6 +76,8 @@ MESSAGES: dict[str, str] = {
     "resource-failed": "{group}: {resource} failed on {node} (failure {count}): {detail}",
     "status-unusable": "{group}: a failure of {resource} on {node} would not be noticed: {detail}. Fix its `status` "
     "action, or declare `has_status: false` for it in hbcore.yaml",
+    "alarm-not-installed": "{group} cannot start on {node}, because the agent of {resource} reports that a program or "
+    "file is missing. Install it on {node}",
     "status-not-stopped": "{group}: {resource} should be stopped on {node}, but its status does not say so: {detail}. "
     "Stop it if it runs. Otherwise fix its status, or declare `has_status: false` or `per_node: true` in hbcore.yaml",
     "probe-failed": "{group}: {resource} may be running in part on {node}, and will be stopped: {detail}",

@@ -87,6 +87,7 @@ class AgentBehavior(Struct):
         closes_first: The status says "stopped" as soon as a stop has been attempted.
         fails_to_stop_if_dead: The stop fails if the service is not running.
         has_stale_pid_file: While the service is not running, the status fails until a stop has removed the file.
+        lacks_software: Every operation exits with OCF's "not installed".
     """
 
     start_ns: int = 20 * MS
@@ -99,6 +100,7 @@ class AgentBehavior(Struct):
     closes_first: bool = False
     fails_to_stop_if_dead: bool = False
     has_stale_pid_file: bool = False
+    lacks_software: bool = False
 
 
 class CrashPoint(Struct):
@@ -386,6 +388,10 @@ class SimDaemon:
             kernel.closed_services.add(key)
         if run.operation in agent.hanging:
             self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
+        elif agent.lacks_software:
+            outcome = OperationOutcome.STOPPED if run.operation == "status" else OperationOutcome.FAILED
+            refusal = OperationFinished(run.op, outcome, is_hard_error=True)
+            self._schedule(STATUS_CHECK_NS, partial(self.send_events, refusal))
         elif run.operation in agent.failing or (is_stop and agent.fails_to_stop_if_dead and key not in kernel.services):
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)
         elif run.resource.drbd_resource:

@@ -91,7 +91,12 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
 
 @pytest.mark.parametrize(
     ("code", "outcome"),
-    [(7, OperationOutcome.NOT_INSTALLED), (0, OperationOutcome.NOT_READY), (1, OperationOutcome.NOT_READY)],
+    [
+        (7, OperationOutcome.NOT_INSTALLED),
+        (6, OperationOutcome.NOT_INSTALLED),
+        (0, OperationOutcome.NOT_READY),
+        (1, OperationOutcome.NOT_READY),
+    ],
 )
 async def test_only_a_monitor_runs_without_its_secret_and_can_only_show_absence(
     site: AgentSandbox, code: int, outcome: OperationOutcome

@@ -115,6 +115,12 @@ async def test_missing_script_has_a_distinct_outcome_for_each_operation(place: R
     assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
 
 
+async def test_script_without_its_secret_counts_as_missing(place: RunnerSandbox) -> None:
+    place.add_script("db", "echo running")
+    resource = Resource("db", "script", "db", ("password=****",), secrets=(("password", "missing"),))
+    assert (await place.runner.run(1, resource, "status", TIMEOUT_NS)).outcome is OperationOutcome.NOT_INSTALLED
+
+
 async def test_script_on_a_failed_disk_is_not_taken_for_a_missing_one(place: RunnerSandbox) -> None:
     """The directory of a process that has exited is unreadable without any privileges, as a failed disk is."""
     process = await asyncio.create_subprocess_exec("cat", stdin=asyncio.subprocess.PIPE)

@@ -295,6 +295,7 @@ FIELDS: dict[type, FieldSpec] = {
             "finding": lambda: None,
             "verified_ns": int,
             "agent_missing_since_ns": int,
+            "lacks_software": bool,
             "has_said_running": bool,
             "has_said_stopped": bool,
             "presumed_running": bool,

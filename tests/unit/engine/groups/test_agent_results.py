@@ -201,6 +201,33 @@ def test_missing_agent_does_not_stop_a_group_with_manual_failover(config: Cluste
     assert (c.operations, c.hosts) == ([], ["node1"])
 
 
+@pytest.mark.system
+def test_nonexclusive_group_leaves_a_node_that_has_lost_an_agent(config: ClusterConfig) -> None:
+    c = Cluster(replace(config, groups=(replace(config.groups[0], exclusive=False),))).boot()
+    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED, failing=STOP)
+    c.first.kernel.services.remove(DB)
+    c.run(80)
+    assert (c.fenced, c.hosts) == (0, ["node2"])
+
+
+@pytest.mark.parametrize("service", [DISK, DB])
+def test_node_that_never_had_the_software_is_not_fenced(config: ClusterConfig, service: tuple[str, str]) -> None:
+    c = Cluster(config)
+    c.second.agents[service] = AgentBehavior(lacks_software=True)
+    c.boot()
+    has_alarm = "alarm-not-installed" in c.problems(c.second)
+    c.run(20, "move", "node2")
+    assert (c.fenced, c.hosts) == (0, ["node1"])
+    assert has_alarm == (service == DISK)
+
+
+def test_owner_whose_software_is_removed_is_fenced(config: ClusterConfig) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = AgentBehavior(lacks_software=True)
+    c.run(30)
+    assert (c.fenced, c.hosts) == (1, ["node2"])
+
+
 def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (POLICY.monitor_ns, 0)
