@@ -162,6 +162,7 @@ class ResourceRunner:
         self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # status operations in progress, by service key
         self._locks: WeakValueDictionary[tuple[str, ...], asyncio.Lock] = WeakValueDictionary()
         self._systemd: SystemdDriver | None = None
+        self._primary_units: set[str] = set()  # units that have had a file of their own, unlike an alias
 
     async def run(
         self,
@@ -338,14 +339,12 @@ class ResourceRunner:
         if hung := self._poll_hung(_get_service_key(resource)):
             args = {"resource": resource.name, "operation": operation, "previous_operation": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
-        # systemd can monitor and stop a unit whose file has been removed.
-        if resource.agent == "systemd" and (self._has_systemd or isinstance(agent, ResolvedAgent)):
-            systemd = self._get_systemd()
-            return await systemd.run(resource.kind, operation, timeout_s, is_exclusive=request.is_exclusive), None
         if isinstance(agent, MissingAgent):
             args = {"kind": resource.kind, "path": agent.path or "-"}
             if agent.code == UNREADABLE:
                 return (error_outcome, UNREADABLE, args), None
+            if stopped := await self._confirm_uninstalled_unit(request):
+                return stopped, None
             outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
             return (outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
@@ -356,6 +355,11 @@ class ResourceRunner:
             if self.run_drbd is None:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
             return await self.run_drbd(resource.drbd_resource, operation, timeout_s), None
+        if agent.kind is AgentClass.SYSTEMD:
+            if agent.path.resolve().name == agent.path.name:
+                self._primary_units.add(agent.name)
+            systemd = self._get_systemd()
+            return await systemd.run(agent.name, operation, timeout_s, is_exclusive=request.is_exclusive), None
         if operation == "start" and route.has_ipv6_source(agent):  # a route that has lost its source is in the way
             await self._run_agent(agent, replace(request, operation="stop"))
         if self._secrets is not None:
@@ -375,6 +379,19 @@ class ResourceRunner:
         details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, request.timeout_ns, details or "-")
         return (result.outcome, *message), result
+
+    async def _confirm_uninstalled_unit(self, request: effects.RunOperation) -> OperationResult | None:
+        """Return the result of a status or stop if a unit without a file has stopped, as when its package is removed.
+
+        One that is still active has lost its ExecStop=, and a removed alias is inactive even while its unit runs.
+        """
+        unit = request.resource.kind
+        if request.operation == "start" or unit not in self._primary_units:
+            return None
+        outcome, code, args = await self._get_systemd().run(unit, "status", request.timeout_ns / 1e9)
+        if outcome is not OperationOutcome.STOPPED:
+            return None
+        return OperationOutcome.OK if request.operation == "stop" else outcome, code, args
 
     async def _detect_dead_service(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation

@@ -1058,9 +1058,8 @@ class GroupLifecycle:
         """Decide by the status whether a failed stop is tolerated."""
         outcome = entry.interpret(now_ns, event.outcome)
         entry.is_dead = entry.is_dead and outcome is OperationOutcome.STOPPED
-        if not self.exclusive and outcome in NOT_RUNNING_OUTCOMES:  # as in heartbeat's ResourceManager
-            self._record_stopped(now_ns, entry)
-        elif entry.lacks_software:  # Pacemaker would not have tried the start
+        is_tolerated = not self.exclusive and outcome in NOT_RUNNING_OUTCOMES  # as in heartbeat's ResourceManager
+        if is_tolerated or entry.lacks_software:
             self._record_stopped(now_ns, entry)
         elif outcome is OperationOutcome.NOT_INSTALLED and self._may_abandon(entry):
             self.failed = True
