@@ -115,12 +115,6 @@ async def test_missing_script_has_a_distinct_outcome_for_each_operation(place: R
     assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_INSTALLED]
 
 
-async def test_script_without_its_secret_counts_as_missing(place: RunnerSandbox) -> None:
-    place.add_script("db", "echo running")
-    resource = Resource("db", "script", "db", ("password=****",), secrets=(("password", "missing"),))
-    assert (await place.runner.run(1, resource, "status", TIMEOUT_NS)).outcome is OperationOutcome.NOT_INSTALLED
-
-
 async def test_script_on_a_failed_disk_is_not_taken_for_a_missing_one(place: RunnerSandbox) -> None:
     """The directory of a process that has exited is unreadable without any privileges, as a failed disk is."""
     process = await asyncio.create_subprocess_exec("cat", stdin=asyncio.subprocess.PIPE)
@@ -281,7 +275,7 @@ def test_output_store_is_bounded_and_evicts_oldest_first() -> None:
 async def test_script_is_never_run_without_its_secret(place: RunnerSandbox) -> None:
     script = place.add_script("db", 'echo "${1#*=}"')
     resource = replace(script, args=("password=****",), secrets=(("password", "secrets/db"),))
-    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_READY
+    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_INSTALLED
     write_secret(place.directory / "secrets/db", b"running\n")  # masking it must not change the status
     assert (await place.runner.run(2, resource, "status", 30 * SECOND)).outcome is OperationOutcome.RUNNING
     assert [record.text for record in place.runner.outputs.find("", "db")] == ["****"]
@@ -294,9 +288,9 @@ async def test_script_is_never_run_without_its_secret(place: RunnerSandbox) -> N
     ("data", "mode", "outcome"),
     [
         (b"running\n", 0o644, OperationOutcome.RUNNING),
-        (b"running\n", 0o666, OperationOutcome.NOT_READY),
-        (b"", 0o600, OperationOutcome.NOT_READY),
-        (b"running \xe9\n", 0o600, OperationOutcome.NOT_READY),
+        (b"running\n", 0o666, OperationOutcome.NOT_INSTALLED),
+        (b"", 0o600, OperationOutcome.NOT_INSTALLED),
+        (b"running \xe9\n", 0o600, OperationOutcome.NOT_INSTALLED),
     ],
 )
 async def test_probe_needs_an_intact_secret_but_tolerates_a_readable_file(

@@ -216,7 +216,7 @@ def test_node_that_never_had_the_software_is_not_fenced(config: ClusterConfig, s
     c.second.agents[service] = AgentBehavior(lacks_software=True)
     c.boot()
     has_alarm = "alarm-not-installed" in c.problems(c.second)
-    c.run(20, "move", "node2")
+    c.run(20, "group-move", "node2")
     assert (c.fenced, c.hosts) == (0, ["node1"])
     assert has_alarm == (service == DISK)
 
@@ -231,7 +231,7 @@ def test_owner_whose_software_is_removed_is_fenced(config: ClusterConfig) -> Non
 def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (POLICY.monitor_ns, 0)
-    c.run(4, "move", "node2")
+    c.run(4, "group-move", "node2")
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (0, POLICY.monitor_ns)
 
 
