@@ -30,6 +30,7 @@ _PROPERTIES = (
     *_DEPENDENTS,
     "ExecStop",
     "Wants",
+    "Upholds",
     "ConsistsOf",
     "TriggeredBy",
 )
@@ -49,6 +50,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
         instances: For a wrapper, those services.
         requirements: The units whose stop would stop it too.
+        dependencies: The units that it pulls in when it starts.
         dependents: The loaded units that pull it in when they start.
         triggers: The loaded sockets, timers and path units that activate it.
     """
@@ -62,6 +64,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     is_wrapper: bool
     instances: tuple[str, ...]
     requirements: tuple[str, ...]
+    dependencies: tuple[str, ...]
     dependents: tuple[str, ...]
     triggers: tuple[str, ...]
 
@@ -120,6 +123,21 @@ def query_activations(names: Collection[str]) -> dict[str, UnitActivation]:
     }
 
 
+def query_dependencies(names: Collection[str]) -> dict[str, SystemdUnit]:
+    """Like `query_units`, but add the services that the units pull in, directly or through other services.
+
+    Targets are not followed, because they lead to everything that is enabled.
+    """
+    units: dict[str, SystemdUnit] = {}
+    requested: set[str] = set()
+    pending = set(names)
+    while pending:
+        units |= query_units(sorted(pending))
+        requested |= pending
+        pending = {name for unit in units.values() for name in _select_services(unit.dependencies)} - requested
+    return units
+
+
 def list_loaded_instances() -> list[str]:
     """Return the instances of service templates that systemd has loaded. They have no unit file of their own."""
     output = _run_systemctl("list-units", "--all", "--plain", "--full", "--no-legend", "*@*.service")
@@ -163,6 +181,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
         is_wrapper=is_wrapper,
         instances=tuple(_select_services(list_names("Wants", *_REQUIREMENTS))) if is_wrapper else (),
         requirements=list_names(*_REQUIREMENTS),
+        dependencies=list_names("Wants", "Upholds", *_REQUIREMENTS),
         dependents=dependents,
         triggers=list_names("TriggeredBy"),
     )
