@@ -21,6 +21,7 @@ from hbcore.links.sockets import (
     LinkError,
     describe_os_error,
     enable_packet_metadata,
+    enlarge_send_buffer,
     parse_ancillary,
 )
 
@@ -142,6 +143,7 @@ class Pinger:
         except OSError as error:
             raise LinkError("ping-failed", error=describe_os_error(error)) from error
         enable_packet_metadata(sock)
+        enlarge_send_buffer(sock)
         self._sock = sock
 
     @property

@@ -18,6 +18,7 @@ from msgspec import Struct
 
 # From include/uapi/asm-generic/socket.h and linux/in.h. Valid on x86, arm, riscv, power and s390, but not on alpha,
 # parisc, sparc or mips.
+SO_SNDBUFFORCE = 32
 SO_RCVBUFFORCE = 33
 SO_RXQ_OVFL = 40
 SO_TIMESTAMPNS = 64  # SO_TIMESTAMPNS_NEW: two 64-bit fields on every architecture, since Linux 5.1
@@ -30,6 +31,9 @@ IPV6_UNICAST_IF = 76
 DEVICE_CHECK_INTERVAL_NS = 250_000_000  # how often `send` checks for missing or replaced devices
 ADDRESS_POLL_INTERVAL_NS = 1_000_000_000  # how often `send` refreshes this host's addresses
 TC_PRIO_INTERACTIVE = 6  # linux/pkt_sched.h: queued ahead of bulk traffic; 7 would need CAP_NET_ADMIN
+# A limit, not an allocation. The kernel doubles it, which gives each of 32 nodes five times the default of
+# unres_qlen_bytes (arp(7)).
+SEND_BUFFER_BYTES = 16 << 20
 
 _SIOCGIFCONF, _SIOCGIFADDR, _SIOCGIFBRDADDR, _SIOCGIFNETMASK = 0x8912, 0x8915, 0x8919, 0x891B  # linux/sockios.h
 _TIMESPEC = struct.Struct("=qq")
@@ -120,6 +124,18 @@ def enable_packet_metadata(sock: socket.socket) -> None:
     """Make the kernel attach the arrival time and the socket's drop count to received packets."""
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
     sock.setsockopt(socket.SOL_SOCKET, SO_RXQ_OVFL, 1)
+
+
+def enlarge_send_buffer(sock: socket.socket) -> None:
+    """Keep the packets for hosts that are off from blocking those for the socket's other destinations.
+
+    A packet counts against the send buffer during the three seconds in which it waits for ARP or Neighbor Discovery.
+    By default, the queue of one such host can fill the whole buffer.
+    """
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, SO_SNDBUFFORCE, SEND_BUFFER_BYTES)
+    except PermissionError:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)  # capped at net.core.wmem_max
 
 
 class PacketMetadata(Struct):

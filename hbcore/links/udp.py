@@ -28,6 +28,7 @@ from hbcore.links.sockets import (
     build_source_option,
     describe_os_error,
     enable_packet_metadata,
+    enlarge_send_buffer,
     get_broadcast_address,
     list_local_addresses,
     parse_ancillary,
@@ -286,6 +287,7 @@ class _UdpSocket:
     def _configure(self, sock: socket.socket, link: LinkConfig) -> None:
         """Set the options, then bind, so that no packet is queued without a timestamp or from another interface."""
         enable_packet_metadata(sock)
+        enlarge_send_buffer(sock)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, TC_PRIO_INTERACTIVE)
         self._family.configure(sock)
         try:

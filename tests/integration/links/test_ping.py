@@ -276,3 +276,14 @@ def test_ping_group_is_up_while_any_member_replies() -> None:
             ip("address del fd00::2/64 dev eth0")
         pingers.send("routers", 6)
         assert [(reply.target, reply.sent_ns) for reply in receive_replies(pingers)] == [("routers", 6)]
+
+
+@in_namespace
+def test_targets_that_are_off_do_not_block_pings_to_the_others() -> None:
+    a, _b = namespace_pair()
+    pinger = open_pinger(a, raw=False)
+    for _ in range(200):
+        pinger.send("10.0.0.3", 1)
+        pinger.send("10.0.0.4", 1)
+    assert pinger.send(TARGET, 2)
+    assert [reply.target for reply in receive_replies(pinger)] == [TARGET]

@@ -52,6 +52,17 @@ def test_unicast_with_identical_config_on_both_nodes() -> None:
 
 
 @in_namespace
+def test_peers_that_are_off_do_not_block_heartbeats_to_the_others() -> None:
+    a, b = namespace_pair()
+    node1 = open_links(a, ucast("10.0.0.3"), ucast("10.0.0.4"), *UCAST_BOTH)
+    node2 = open_links(b, *UCAST_BOTH)
+    for _ in range(60):  # too much for the default buffer, but not for the one that an unprivileged user can get
+        node1.send(bytes(MAX_BYTES))
+        assert node1.stats["eth0>10.0.0.2"].send_errors == 0
+        receive_datagrams(node2)
+
+
+@in_namespace
 def test_one_descriptor_polls_all_sockets_and_survives_reopening() -> None:
     a, b = namespace_pair(2)
     node1 = open_links(a, *UCAST_BOTH, mcast("eth1"))
