@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
+import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -18,7 +21,7 @@ from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.groups.blockers import DISK_LOCKED, SBD_STOPPED
 from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.sbd import MAIN_PROCESS_TITLE, RESTART_S, SbdProcess
+from hbcore.host.sbd import MAIN_PROCESS_TITLE, RESTART_S, SbdProcess, is_main_process
 from tests.support.api.hbctl import ServerThread, runtime, served
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.tui.memory_cluster import healthy_status
@@ -89,9 +92,26 @@ def test_exclusive_groups_are_blocked_unless_sbd_runs(tmp_path: Path) -> None:
     with subprocess.Popen(argv, executable=program, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None and process.stdout.readline()
         assert list_problems() == ["", ""]
+        (tmp_path / "sbd").unlink()
+        assert SbdProcess().is_running(), "an upgrade replaces its file"
     assert list_problems() == ["", ""], "it may be restarting"
     time.sleep(RESTART_S)
     assert list_problems() == [SBD_STOPPED, ""]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.parametrize(("install", "uid"), [(shutil.copy, 65534), (os.symlink, 0)], ids=["user", "setuid-program"])
+def test_process_that_imitates_sbd_is_ignored(install: Callable[[str, Path], object], uid: int) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        program = Path(directory, "sbd")
+        program.parent.chmod(0o755)
+        install("/bin/sh", program)
+        argv = [MAIN_PROCESS_TITLE, "-c", "echo; read -r line"]
+        with subprocess.Popen(
+            argv, executable=program, user=uid, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        ) as fake:
+            assert fake.stdout is not None and fake.stdout.readline()
+            assert not is_main_process(fake.pid)
 
 
 def test_absent_disk_is_reported_unless_an_earlier_resource_can_create_it() -> None:
