@@ -23,7 +23,6 @@ class CommandVerb(StrEnum):
     RESTART = "group-restart"
     MOVE = "group-move"
     UNPIN = "group-unpin"
-    CLEAR = "group-clear"  # UNPIN, and a CLEANUP that confirms no stop; only the simulator's operator sends it
     INHERIT = "group-inherit"
     CLEANUP = "cleanup"
     FENCE = "fence"

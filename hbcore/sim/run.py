@@ -188,7 +188,7 @@ def settle_limit_ns(plan: RunPlan) -> int:
 
 
 def _settle(world: SimWorld, limit_ns: int) -> bool:
-    """Undo standby, stops and pins, and return whether each group gets exactly one owner within `limit_ns`.
+    """Undo standby, stops, pins and failures, and return whether each group gets one owner within `limit_ns`.
 
     On timeout, a violation of the liveness invariant L1 is recorded.
     """
@@ -201,7 +201,8 @@ def _settle(world: SimWorld, limit_ns: int) -> bool:
                 machine.run_command("online", machine.name)
                 for group in world.config.groups:
                     machine.run_command("group-start", "", group.name)
-                    machine.run_command("group-clear", "", group.name)
+                    machine.run_command("group-unpin", "", group.name)
+                    machine.run_command("cleanup", "", group.name)
         world.run(SAMPLE_INTERVAL_S)
         world.checker.observe()
         if command_rounds >= 3 and world.checker.has_converged():

@@ -397,7 +397,8 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
                     f"group-stop {name}",
                     f"group-start {name}",
                     f"group-move {name}",
-                    f"group-clear {name}",
+                    f"group-unpin {name}",
+                    f"cleanup {name}",
                 )
             )
     return FaultSpec(at_ns, kind, node, device, duration_ns, amount, detail)

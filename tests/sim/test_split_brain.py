@@ -44,7 +44,7 @@ def _takeover(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMa
     group = world.config.groups[0].name
     peer.run_command("takeover", peer.name)
     world.run(rng.uniform(3, 6))
-    peer.run_command("group-clear", "", group)
+    peer.run_command("group-unpin", "", group)
 
 
 def _standby(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:

@@ -76,7 +76,7 @@ FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERV
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
-ENGINE_VERBS = tuple(verb.value for verb in planner.PLANNERS if verb is not CommandVerb.CLEAR)
+ENGINE_VERBS = tuple(verb.value for verb in planner.PLANNERS)
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP)
 FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
@@ -245,7 +245,7 @@ class DaemonBackend:
 
     async def _fetch_peer_failures(self, action: Action) -> dict[str, bool]:
         """For a cleanup, return whether each peer that answers has a failure of the group; otherwise nothing."""
-        command = self._to_command(action) if action.verb in planner.NOTHING_TO_CLEAR else None
+        command = self._to_command(action) if action.verb == CommandVerb.CLEANUP else None
         if not isinstance(command, Command):
             return {}
         peers = await self._peers.fetch_statuses(self._engine.state.live_peers(clock.now_ns()))

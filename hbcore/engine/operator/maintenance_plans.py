@@ -94,7 +94,7 @@ def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandP
     if group is None or state.maintenance_of(group.name) is None:
         return None
     blocked = _live_states(state, group, now_ns).keys() & state.blocked_nodes(group)
-    if command.verb in MAINTENANCE_VERBS or (blocked and command.verb in (CommandVerb.CLEAR, CommandVerb.CLEANUP)):
+    if command.verb in MAINTENANCE_VERBS or (blocked and command.verb is CommandVerb.CLEANUP):
         return None
     return _refuse(command, "group-in-maintenance", group=group.name)
 

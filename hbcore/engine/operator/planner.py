@@ -65,7 +65,7 @@ STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has st
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
-NOTHING_TO_CLEAR = {CommandVerb.CLEANUP: "nothing-to-clean", CommandVerb.CLEAR: "nothing-to-clear"}
+NOTHING_TO_CLEAN = "nothing-to-clean"
 CLUSTER_VERBS = (*MAINTENANCE_VERBS, CommandVerb.UNDO)  # without a node or group, these concern the whole cluster
 # These cannot succeed without quorum.
 QUORUM_VERBS = (
@@ -758,7 +758,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
         raise CommandRefusedError("already-running", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
-    cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
+    cleanup_plan = _plan_failure_reset(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
     start_step = _build_start_step(state, group, _forecast_plan(state, cleanup_plan, now_ns), now_ns)
     steps = cleanup_plan.steps if start_step in cleanup_plan.steps else (*cleanup_plan.steps, start_step)
     expected = ((group.name, start_step.node),) if start_step.kind == "start" else ()
@@ -822,16 +822,10 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
     return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))
 
 
-def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan CLEAR or CLEANUP. Both reset failures; only CLEAR also removes the pin."""
+def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan resetting the group's failures and failback damping, including the start or failback that follows."""
     group = _require_group(state, command)
     steps = []
-    pinned_node = state.pinned_node(group.name)
-    keep_pin = command.verb is CommandVerb.CLEANUP
-    if pinned_node and not keep_pin:
-        steps.append(
-            PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))
-        )
     reports = state.peer_reports(group)
     has_failures = any(entry.failures for entry in group.lifecycle.resources)
     if has_failures or _has_failed_locally(group) or group.hooks.failed or state.blocked_donors(group):
@@ -839,9 +833,10 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     for node, report in reports.items():
         if report.failed or report.is_blocked:
             steps.append(PlanStep("override", group.name, node, "", -1, "plan-failures-cleared"))
-    is_displaced = group.is_owner and group.failback.unplanned
-    if group.failback.manual or (is_displaced and group.failback.count_recent(state.unix_s(now_ns))):
+    if group.failback.manual:
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-resumed"))
+    elif group.is_owner and group.failback.unplanned and group.failback.count_recent(state.unix_s(now_ns)):
+        steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-wait-reset"))
     if group.election.unlisted_node:
         steps.append(
             PlanStep(
@@ -854,17 +849,16 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 (("node", group.election.unlisted_node),),
             )
         )
-    preferred_node = state.failback_node(group) if keep_pin else state.preferred_node(group)
-    unpin = () if keep_pin else (("pin", group.name, "", 0),)
-    overrides = (*unpin, ("clear", group.name, "cleared", 0))
+    preferred_node = state.failback_node(group)
+    overrides = (("clear", group.name, "cleared", 0),)
     targets = _forecast_writes(state, command, now_ns, *overrides)
     failback_step = None
-    if steps or not keep_pin:
+    if steps:
         failback_step = _build_failback_step(state, group, preferred_node, targets, now_ns, FAILURE_BLOCKERS)
     location = locate_group(state, group, now_ns)
-    if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
+    if not steps and location in state.peers:  # heartbeats omit the peer's failure counts
         steps.append(_build_peer_cleanup_step(group.name, location))
-    if failback_step is not None and (steps or failback_step.kind == "move"):
+    if failback_step is not None:
         steps.append(failback_step)
     expect_failback = failback_step is not None and failback_step.kind == "move"
     expected = ((group.name, preferred_node),) if expect_failback else ()
@@ -878,13 +872,13 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
             _build_peer_cleanup_step(group.name, node) for node in state.peers if node not in state.config.witnesses
         ]
     if not steps:
-        raise CommandRefusedError(NOTHING_TO_CLEAR[command.verb], group=group.name)
+        raise CommandRefusedError(NOTHING_TO_CLEAN, group=group.name)
     return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
 
 
 def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan `group cleanup`. For a blocked exclusive group, it is the operator's word that the resources are stopped."""
-    plan = _plan_clear(state, command, now_ns)
+    plan = _plan_failure_reset(state, command, now_ns)
     group = _require_group(state, command)
     blocked = state.blocked_nodes(group)
     if not blocked or not group.exclusive:
@@ -903,13 +897,15 @@ def revise_cleanup(plan: CommandPlan, has_failures: Mapping[str, bool]) -> Comma
     `has_failures` tells, for each peer that answered a query, whether it has a failure of the group. Any other plan is
     returned as it is.
     """
-    command, refusal = plan.command, NOTHING_TO_CLEAR.get(plan.command.verb)
-    if not refusal or plan.refused not in ("", refusal) or {step.code for step in plan.steps} - {PEER_FAILURES_CLEARED}:
+    command = plan.command
+    if command.verb is not CommandVerb.CLEANUP or plan.refused not in ("", NOTHING_TO_CLEAN):
+        return plan
+    if any(step.code != PEER_FAILURES_CLEARED for step in plan.steps):
         return plan
     suspected = {step.node: True for step in plan.steps} | dict(has_failures)
     steps = tuple(_build_peer_cleanup_step(command.group, node) for node, failed in suspected.items() if failed)
     if not steps:
-        return CommandPlan(command, refused=refusal, refused_args=(("group", command.group),), level=0)
+        return CommandPlan(command, refused=NOTHING_TO_CLEAN, refused_args=(("group", command.group),), level=0)
     return CommandPlan(command, steps, level=1, overrides=(("clear", command.group, "cleared", 0),))
 
 
@@ -1192,8 +1188,7 @@ def record_changes(
         (kind, subject): replace(setting, held=True) if kind is SettingKind.LOCATION and subject in held else setting
         for (kind, subject), setting in read_settings(state, now_ns).items()
     }
-    resumed = {plan.command.group} if plan.command.verb is CommandVerb.CLEAR else set()
-    return list_changes(before, after, also=frozen | resumed)
+    return list_changes(before, after, also=frozen)
 
 
 def require_unchanged(state: EngineState, changes: Sequence[StateChange], now_ns: int) -> None:
@@ -1351,7 +1346,6 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.STOP: _plan_group_stop,
     CommandVerb.RESTART: _plan_group_restart,
     CommandVerb.UNPIN: _plan_unpin,
-    CommandVerb.CLEAR: _plan_clear,
     CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_cleanup,
     CommandVerb.FENCE: _plan_fence,

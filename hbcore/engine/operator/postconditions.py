@@ -29,7 +29,7 @@ from hbcore.model.undo import SettingKind
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 # A removed group is forgotten once it has stopped, which is a success for these commands.
-VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEAR, CommandVerb.CLEANUP, CommandVerb.MAINTENANCE_OFF)
+VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEANUP, CommandVerb.MAINTENANCE_OFF)
 
 
 class Unmet(Struct, frozen=True):
@@ -459,7 +459,6 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.STOP: (_check_group_stopped, _check_other_locations),
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.UNPIN: (_check_planned_locations,),
-    CommandVerb.CLEAR: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
     CommandVerb.CLEANUP: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
     CommandVerb.INHERIT: (),  # its overrides are its whole effect
     CommandVerb.FENCE: (_check_node_off, _check_planned_locations),

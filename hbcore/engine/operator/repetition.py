@@ -93,7 +93,7 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
                 eligibility.find_blocker(state, candidate, group, now_ns) for candidate in group.definition.prefer
             ):
                 yield in_force(("run", command.group))
-        case "not-pinned" | "nothing-to-clean" | "nothing-to-clear":
+        case "not-pinned" | "nothing-to-clean":
             yield in_force(("pin", command.group))
             group = state.groups[command.group]
             if _is_managed(state, group) and _is_moving(state, group, now_ns):

@@ -30,7 +30,6 @@ FIXED_VALUES = {
     SettingKind.STANDBY: "standby",
     SettingKind.NODE_MAINTENANCE: "on",
 }
-CLEANUP_STEPS = frozenset({"plan-failures-cleared", "plan-node-failures-cleared", "plan-confirm-removed-node"})
 
 
 def is_undoable(plan: CommandPlan) -> bool:
@@ -39,8 +38,6 @@ def is_undoable(plan: CommandPlan) -> bool:
     if plan.command.verb is CommandVerb.START and started - {plan.command.group}:
         return False  # the groups that were waiting for this one would go on running without it
     kinds = {kind for kind, _, _, _ in plan.overrides}
-    if plan.command.verb is CommandVerb.CLEAR and CLEANUP_STEPS.isdisjoint(step.code for step in plan.steps):
-        kinds.discard("clear")  # it only removes a pin or resumes failback
     is_internal = plan.command.verb in (CommandVerb.INHERIT, CommandVerb.UNDO)
     return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and not is_internal
 

@@ -646,7 +646,7 @@ def _end_maintenance(scenario: LifecycleScenario) -> bool:
         for group in [state.groups[name] for name in overrides if name in state.groups]:
             found = True
             if group.phase is GroupPhase.BLOCKED:
-                machine.run_command("group-clear", "", group.name)
+                machine.run_command("cleanup", "", group.name)
             if group.frozen and find_exit_obstacle(state, group, machine.now)[0] == DUPLICATE:
                 machine.kernel.services -= {
                     scenario.world.shared_services.get(r.name) for r in group.definition.resources
@@ -683,7 +683,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
             groups = list(machine.engine.state.groups.values()) if machine.engine is not None else []
             for group in groups:
                 if group.phase is GroupPhase.BLOCKED:
-                    machine.run_command("group-clear", "", group.name)
+                    machine.run_command("cleanup", "", group.name)
                 elif second % 5 == 3:
                     machine.run_command("group-start", "", group.name)
     return False

@@ -105,7 +105,6 @@ asked-group-start       info     other    verb about scope
 asked-group-restart     info     other    verb about scope
 asked-group-stop        info     other    verb about scope
 asked-group-unpin       info     other    verb about scope
-asked-group-clear       info     other    verb about scope
 asked-undo              info     other    verb about scope
 asked-cleanup           info     other    verb about scope
 asked-maintenance-on    info     other    verb about scope

@@ -136,9 +136,9 @@ COMMANDS = (
     "stop job",
     "stop lost",
     "unpin web",
-    "clear web",
-    "clear job",
+    "unpin job",
     "cleanup web",
+    "cleanup job",
     "fence node1",
     "fence node2",
     "fence node3",
@@ -149,7 +149,7 @@ def parse_command(text: str) -> Command:
     verb, *args = text.split()
     if verb == "cleanup":
         return Command(CommandVerb(verb), "", "".join(args))
-    if verb in ("move", "start", "stop", "unpin", "clear"):
+    if verb in ("move", "start", "stop", "unpin"):
         group, node = [*args, ""][:2]
         return Command(CommandVerb(f"group-{verb}"), node, group)
     node, scope = [*args, *["", "all"][len(args) :]]

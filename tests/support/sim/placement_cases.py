@@ -143,8 +143,7 @@ class PlacementCase:
         ]
         commands += 3 * [Command(CommandVerb.ONLINE, name) for name in self.config.nodes if state.is_standby(name)]
         commands += 3 * [Command(CommandVerb.START, group=name) for name in state.groups if not state.is_enabled(name)]
-        verb = rng.choice([CommandVerb.UNPIN, CommandVerb.UNPIN, CommandVerb.CLEAR])
-        commands += [Command(verb, group=name) for name in state.groups if state.pinned_node(name)]
+        commands += [Command(CommandVerb.UNPIN, group=name) for name in state.groups if state.pinned_node(name)]
         return rng.choice(commands)
 
     def execute(self, command: Command, machine: SimMachine) -> CommandPlan:

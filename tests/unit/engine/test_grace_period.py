@@ -488,7 +488,7 @@ def test_health_warns_until_a_start_failure_expires(config: ClusterConfig) -> No
     assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
     run_exclusively(sim, 15)  # past the backoff
     assert health_states(sim) == {"warning"}
-    assert sim.node(1).run_command("group-clear", "", GROUP) == ""
+    assert sim.node(1).run_command("cleanup", "", GROUP) == ""
     run_exclusively(sim, 2)
     assert health_states(sim) == {"ok"}
 

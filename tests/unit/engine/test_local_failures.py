@@ -513,7 +513,7 @@ def test_failback_is_suspended_while_the_peer_restores_its_address() -> None:
         sim.nodes[1].machine.kernel.addresses.add(VIP)
     assert sim.nodes[0].codes().count("peer-answers") == 2
     assert sim.vip_owners() == (1,) and web_group(sim, 1).phase is GroupPhase.RUNNING
-    sim.command(0, "group-clear", group="web")
+    sim.command(0, "cleanup", group="web")
     sim.until(lambda: sim.vip_owners() == (0,))
 
 

@@ -97,7 +97,7 @@ def test_e5_a_start_that_fails_on_both_nodes_is_retried_with_backoff() -> None:
     assert [node.codes().count("start-failed") for node in sim.nodes] == [3, 3]  # after 0, 10 and 30 s
     assert [node.running.names() for node in sim.nodes] == [set(), set()]
     sim.nodes[1].fails = set()
-    assert not sim.command(0, "group-clear", group="web").refused
+    assert not sim.command(0, "cleanup", group="web").refused
     sim.until(lambda: sim.nodes[1].running.names() == ALL_RESOURCES, 10)
     assert_no_overlap(sim)
 
@@ -116,7 +116,7 @@ def test_e5_start_failure_survives_a_reboot_until_cleared_or_the_peer_is_lost(cl
     assert not ever_runs(sim, sim.nodes[0], VIP, 20) and sim.nodes[1].running.names() == ALL_RESOURCES
     sim.nodes[0].fails = set()
     if cleared:
-        assert not sim.command(1, "group-clear", group="web").refused
+        assert not sim.command(1, "cleanup", group="web").refused
     else:
         sim.power_off(1)  # a takeover needs no operator
     sim.until(lambda: sim.nodes[0].running.names() == ALL_RESOURCES, 10)

@@ -102,8 +102,24 @@ def test_power_loss_causes_a_takeover_and_the_reboot_a_failback() -> None:
     assert "failback" in [dict(event.args).get("why") for event in sim.nodes[1].log_events]
 
 
+def test_cleanup_ends_the_longer_wait_after_recent_failbacks() -> None:
+    sim = boot_both()
+    owner = sim.world.machines[1]
+    assert owner.engine is not None
+    web_group(sim, 1).failback.history_s = (owner.engine.state.unix_s(owner.now),) * 2
+    sim.power_off(0)
+    sim.until(lambda: sim.vip_owners() == (1,), 5)
+    sim.boot(0)
+    normal_wait_s = owner.lease.failback_delay_ns / SECOND
+    sim.run(2.5 * normal_wait_s)
+    assert sim.vip_owners() == (1,)
+    plan = sim.command(1, "cleanup", group="web")
+    assert [step.code for step in plan.steps] == ["plan-failback-wait-reset", "by-failback"]
+    sim.until(lambda: sim.vip_owners() == (0,), normal_wait_s)
+
+
 @pytest.mark.rule("heal")
-def test_fourth_failback_in_ten_minutes_waits_for_a_clear() -> None:
+def test_fourth_failback_in_ten_minutes_waits_for_a_cleanup() -> None:
     sim = boot_both()
     for _ in range(3):
         sim.power_off(0)
@@ -117,7 +133,7 @@ def test_fourth_failback_in_ten_minutes_waits_for_a_clear() -> None:
     sim.boot(0)
     sim.run(20)
     assert sim.vip_owners() == (1,) and web_group(sim, 1).failback.manual
-    sim.command(0, "group-clear", group="web")  # sent to the node that does not hold the damping state
+    sim.command(0, "cleanup", group="web")  # sent to the node that does not hold the damping state
     sim.until(lambda: sim.vip_owners() == (0,), 10)
     assert not sim.had_two_owners()
 
@@ -227,13 +243,13 @@ def test_standby_moves_the_group_until_online() -> None:
 
 
 @pytest.mark.rule("takeover")
-def test_takeover_pins_until_clear() -> None:
+def test_takeover_pins_until_unpinned() -> None:
     sim = boot_both()
     sim.command(1, "takeover")
     sim.until(lambda: sim.vip_owners() == (1,), 2)
     sim.run(30)
     assert sim.vip_owners() == (1,)
-    sim.command(0, "group-clear", group="web")
+    sim.command(0, "group-unpin", group="web")
     sim.until(lambda: sim.vip_owners() == (0,), 5)
     assert not sim.had_two_owners()
 
@@ -281,7 +297,7 @@ def test_failed_start_moves_the_group_to_the_peer_until_cleared() -> None:
     assert sim.vip_owners() == (1,) and not sim.had_two_owners()
     assert sim.nodes[0].codes().count("start-failed") == 1
     sim.nodes[0].fails.clear()
-    sim.command(0, "group-clear", group="web")
+    sim.command(0, "cleanup", group="web")
     sim.until(lambda: sim.vip_owners() == (0,), 5)
 
 
@@ -297,7 +313,7 @@ def test_failed_stop_blocks_the_group_and_keeps_ownership() -> None:
         and "httpd" not in sim.nodes[1].running
     )
     sim.nodes[0].fails.clear()
-    sim.command(1, "group-clear", group="web")
+    sim.command(1, "cleanup", group="web")
     sim.until(lambda: sim.vip_owners() == (1,), 5)
     assert not sim.had_two_owners()
 

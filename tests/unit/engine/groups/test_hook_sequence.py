@@ -109,7 +109,7 @@ def test_failed_start_is_a_fault_until_it_is_cleared(nodes: int, witnesses: int)
     sim.node(2).agents[PROXY] = AgentBehavior(failing=frozenset({"start"}))
     command(sim, "group-move", "node2", 2.5)
     assert take_hooks(sim)[1] == "fault"
-    command(sim, "group-clear", seconds=0.5)
+    command(sim, "cleanup", seconds=0.5)
     assert take_hooks(sim) == ["", "standby"]
 
 
@@ -138,7 +138,7 @@ def test_failed_command_is_remembered_and_does_not_stop_the_next() -> None:
     engine = sim.node(1).engine
     assert engine is not None
     before = engine.state.groups[GROUP].hooks.failed
-    command(sim, "group-clear", seconds=0.1)
+    command(sim, "cleanup", seconds=0.1)
     assert (before, engine.state.groups[GROUP].hooks.failed) == ((HookEvent.ACTIVE,), ())
 
 
@@ -173,15 +173,13 @@ def test_maintenance_runs_no_hook(nodes: int, witnesses: int) -> None:
 
 
 @every_topology
-@pytest.mark.parametrize(("verb", "event", "failed_on"), [("group-clear", "active", 1), ("cleanup", "standby", 2)])
-def test_failed_hook_is_cleared_from_another_node(
-    nodes: int, witnesses: int, verb: str, event: str, failed_on: int
-) -> None:
+@pytest.mark.parametrize(("event", "failed_on"), [("active", 1), ("standby", 2)])
+def test_failed_hook_is_cleared_from_another_node(nodes: int, witnesses: int, event: str, failed_on: int) -> None:
     sim = MajoritySim(with_group(database_config(nodes, witnesses=witnesses), hooks=(Hook(HookEvent(event), "false"),)))
     engine, other = sim.node(failed_on).engine, sim.node(nodes if failed_on == 1 else 1)
     assert engine is not None and engine.state.groups[GROUP].hooks.failed
     if other.engine is not None:
         other.engine.state.groups[GROUP].hooks.failed = ()  # its own hook has succeeded since
-    assert other.run_command(verb, group=GROUP) == ""
+    assert other.run_command("cleanup", group=GROUP) == ""
     sim.run(0.3)
     assert not engine.state.groups[GROUP].hooks.failed

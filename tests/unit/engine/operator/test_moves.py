@@ -108,7 +108,7 @@ def run_until_finished(sim: MajoritySim, number: int) -> list[str]:
 def test_canceled_move_restores_the_earlier_pin(nodes: int, witnesses: int, cleared: bool, pinned: str) -> None:
     sim = move_to_node2(nodes, witnesses, failback=False, duration_s=HOUR_S)
     if cleared:
-        assert sim.node(2).run_command("group-clear", group=GROUP) == ""
+        assert sim.node(2).run_command("group-unpin", group=GROUP) == ""
     sim.node(1).power_off()
     assert sim.node(2).run_command("group-move", "node1", GROUP) == ""
     assert (run_until_finished(sim, 2), pinned_nodes(sim)) == (["command-superseded"], {pinned})

@@ -170,7 +170,7 @@ def test_stop_completes_if_the_owner_dies_before_confirming_it() -> None:
     assert pending.plan.expected == (("web", ""),) and pending.done_ns and not pending.unmet
 
 
-def test_clear_plan_reports_the_blocker_that_remains() -> None:
+def test_cleanup_plan_reports_the_blocker_that_remains() -> None:
     sim = sim_in_state("web fails on node1")
     machine = sim.world.machines[0]
     environments = [
@@ -178,7 +178,7 @@ def test_clear_plan_reports_the_blocker_that_remains() -> None:
     ]
     machine.send_event(InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), tuple(environments)))
     assert machine.engine is not None
-    plan = machine.engine.plan(machine.now, Command(CommandVerb("group-clear"), "", "web"))
+    plan = machine.engine.plan(machine.now, Command(CommandVerb.CLEANUP, "", "web"))
     assert [(step.kind, step.code) for step in plan.steps][-1] == ("blocked", "script-missing-here")
     assert not plan.expected
 
@@ -191,7 +191,7 @@ def test_online_plan_expects_all_preferred_groups_to_return() -> None:
 
 
 @pytest.mark.parametrize("what", ["plan-failures-cleared", "plan-failback-resumed"])
-def test_clear_plan_without_a_move_lists_what_it_resets(what: str) -> None:
+def test_cleanup_plan_without_a_move_lists_what_it_resets(what: str) -> None:
     sim = two_groups()
     engine = sim.nodes[0].engine
     assert engine is not None
@@ -200,17 +200,17 @@ def test_clear_plan_without_a_move_lists_what_it_resets(what: str) -> None:
         group.lifecycle.resources[0].failures = 1
     else:
         group.failback.manual = True
-    plan = engine.plan(sim.world.machines[0].now, Command(CommandVerb("group-clear"), "", "web"))
+    plan = engine.plan(sim.world.machines[0].now, Command(CommandVerb.CLEANUP, "", "web"))
     assert plan.steps == (PlanStep("override", "web", A, "", -1, what),)
 
 
-def test_clear_resets_failure_and_stop_failure_counts() -> None:
+def test_cleanup_resets_failure_and_stop_failure_counts() -> None:
     sim = sim_in_state("web fails on node1")
     engine = sim.nodes[0].engine
     assert engine is not None
     resources = engine.state.groups["web"].lifecycle.resources
     resources[-1].failures = resources[-1].stop_failures = 2
-    sim.command(0, "group-clear", "", "web")
+    sim.command(0, "cleanup", "", "web")
     assert [(m.failures, m.stop_failures) for m in resources] == [(0, 0)] * len(resources)
 
 

@@ -129,11 +129,11 @@ def test_stop_without_quorum_is_pending() -> None:
     assert result(command) == ("done", set())
 
 
-def test_clear_fails_if_the_stop_fails_again() -> None:
+def test_cleanup_fails_if_the_stop_fails_again() -> None:
     sim = two_groups()
     sim.nodes[1].fails = {"stop cron"}
     sim.run(0.1)
-    for verb in ("group-stop", "group-clear"):
+    for verb in ("group-stop", "cleanup"):
         command = execute(sim.world.machines[0], verb, group="job")
         sim.run(14)
         assert "job" in running_groups(sim)[1]
@@ -152,9 +152,9 @@ def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[st
     assert result(command) == expected
 
 
-def test_clear_fails_if_the_planned_failback_fails() -> None:
+def test_cleanup_fails_if_the_planned_failback_fails() -> None:
     sim = sim_in_state("web fails on node1")
-    command = execute(sim.world.machines[1], "group-clear", group="web")
+    command = execute(sim.world.machines[1], "cleanup", group="web")
     sim.run(8)
     assert "web" in running_groups(sim)[1]
     assert result(command) == ("failed", {"start-failed-on-node"})

@@ -37,7 +37,7 @@ def find_unmet(sim: TwoNodeSim, number: int, repetition: Repetition | None) -> s
 
 def test_every_command_can_be_repeated_on_either_node() -> None:
     sim = two_groups()
-    lines = "standby node1, online node1, takeover node2, unpin web, move web node2, clear web, stop web, start web"
+    lines = "standby node1, online node1, takeover node2, unpin web, move web node2, unpin web, stop web, start web"
     commands = list(map(parse_command, lines.split(", ")))
     for scope in (("", ""), (B, ""), ("", "web")):
         commands += [Command(CommandVerb.MAINTENANCE_ON, *scope), Command(CommandVerb.MAINTENANCE_OFF, *scope)]
@@ -107,7 +107,7 @@ def test_repetition_succeeds_after_a_node_has_removed_the_pin() -> None:
     sim.run(2)
     expire_overrides(sim)
     assert running_groups(sim) == ({"web"}, {"job"}), "the pin has expired"
-    for line in ("unpin web", "clear web", "cleanup web", "move web node1", "takeover node1 local"):
+    for line in ("unpin web", "cleanup web", "move web node1", "takeover node1 local"):
         assert find_unmet(sim, 0, plan_on(sim, 0, parse_command(line))[1]) == set(), line
 
 
@@ -147,15 +147,14 @@ def test_takeover_makes_a_temporary_takeover_permanent() -> None:
     assert running_groups(sim) == (set(), {"web", "job"})
 
 
-@pytest.mark.parametrize("verb", [CommandVerb.CLEANUP, CommandVerb.CLEAR])
 @pytest.mark.parametrize("number", [0, 1], ids=["owner", "standby"])
-def test_cleanup_resets_a_fail_count_that_heartbeats_omit(verb: CommandVerb, number: int) -> None:
+def test_cleanup_resets_a_fail_count_that_heartbeats_omit(number: int) -> None:
     sim = two_groups()
     machine, peer = sim.world.machines[number], sim.world.machines[1 - number].engine
     assert peer is not None
     resource = peer.state.groups["web"].lifecycle.resources[-1]
     resource.failures = 1
-    plan, _ = plan_on(sim, number, Command(verb, group="web"))
+    plan, _ = plan_on(sim, number, Command(CommandVerb.CLEANUP, group="web"))
     assert planner.revise_cleanup(plan, {peer.state.node_name: False}).refused
     machine.send_event(
         CommandReceived(machine.now, planner.revise_cleanup(plan, {peer.state.node_name: True}), Actor(0))

@@ -46,9 +46,8 @@ def test_start_on_an_outdated_replica_is_refused_with_the_reason(stale: TwoNodeS
     assert dict(plan.refused_args)["reason"] == "replica-stale"
 
 
-@pytest.mark.parametrize("verb", ["cleanup", "group-clear"])
-def test_cleanup_does_not_succeed_while_the_replica_keeps_the_group_down(stale: TwoNodeSim, verb: str) -> None:
-    plan, machine = stale.command(1, verb, group="web"), stale.nodes[1].machine
+def test_cleanup_does_not_succeed_while_the_replica_keeps_the_group_down(stale: TwoNodeSim) -> None:
+    plan, machine = stale.command(1, "cleanup", group="web"), stale.nodes[1].machine
     assert machine.engine is not None
     repetition = find_repetition(machine.engine.state, plan, machine.now)
     unmet = repetition.find_unmet(machine.engine.state, machine.now) if repetition else get_last_command(stale).unmet

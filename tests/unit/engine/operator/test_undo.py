@@ -52,7 +52,7 @@ def test_commands_are_undone_in_reverse_order_through_the_other_node() -> None:
     sim = two_groups()
     commands = [
         Command(CommandVerb.MOVE, A, "job", duration_s=3600),
-        *map(parse_command, ["takeover node2", "clear web", "standby node1", "online node1", "stop web", "start web"]),
+        *map(parse_command, ["takeover node2", "unpin web", "standby node1", "online node1", "stop web", "start web"]),
         Command(CommandVerb.MAINTENANCE_ON, group="job"),
         Command(CommandVerb.MAINTENANCE_OFF),
         parse_command("move web node2"),

@@ -330,6 +330,6 @@ def test_manually_removed_owner_blocks_its_exclusive_group_until_cleared() -> No
     assert sim.owners(DATABASE) == ["node1"]
     sim.node(1).power_off()
     for number in (2, 3):
-        assert sim.node(number).run_command("group-clear", "", DATABASE) == ""
+        assert sim.node(number).run_command("cleanup", "", DATABASE) == ""
     sim.run(2)
     assert sim.owners(DATABASE) == ["node2"]

@@ -211,7 +211,7 @@ def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int
     sim = MajoritySim(replace(config, auto_failback=False))
     assert sim.node(1).run_command("group-move", "node1", "mysqld1") == ""
     sim.run(2)
-    assert sim.node(1).run_command("group-clear", "", "mysqld1") == ""
+    assert sim.node(1).run_command("group-unpin", "", "mysqld1") == ""
     sim.run(1)
     force(lose(sim, 1, 3))
     confirm_off(sim, 1, 3)

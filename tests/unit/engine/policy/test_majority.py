@@ -175,12 +175,12 @@ def test_standby_moves_the_group_and_the_node_still_votes() -> None:
     assert sim.owners() == ["node3"], "a node in standby takes nothing over, but its vote completes the majority"
 
 
-def test_group_can_be_moved_to_any_node_and_returns_after_clear() -> None:
+def test_group_can_be_moved_to_any_node_and_returns_after_unpin() -> None:
     sim = MajoritySim(build_cluster(4))
     assert sim.node(2).run_command("group-move", "node4", "httpd0") == ""
     sim.run(2)
     assert sim.owners() == ["node4"]
-    assert sim.node(3).run_command("group-clear", "", "httpd0") == ""
+    assert sim.node(3).run_command("group-unpin", "", "httpd0") == ""
     sim.run(3)
     assert sim.owners() == ["node1"]
 
@@ -366,7 +366,7 @@ def test_owner_that_lost_its_state_keeps_the_group() -> None:
     sim = MajoritySim(database_config())
     assert sim.node(1).run_command("group-move", "node2", "mysqld0") == ""
     sim.run(1)
-    assert sim.node(1).run_command("group-clear", "", "mysqld0") == ""
+    assert sim.node(1).run_command("group-unpin", "", "mysqld0") == ""
     sim.run(1)
     sim.checker.downtimes.clear()
     sim.node(2).kill_hbcored()

@@ -276,11 +276,11 @@ def test_host_of_a_departed_peer_counts_as_alive_only_for_a_group_without_an_add
     assert (inputs.peer, inputs.peer_host_alive) == (PeerState.LOST, bare)
 
 
-def test_clear_plan_for_a_group_running_nowhere_expects_no_failback() -> None:
+def test_cleanup_plan_for_a_group_running_nowhere_expects_no_failback() -> None:
     node = SingleNode(index=1)
     node.step(node.heartbeat(epoch=4))
     node.group.lifecycle.failed = True
-    plan = node.engine.plan(node.now, Command(CommandVerb("group-clear"), "", "web"))
+    plan = node.engine.plan(node.now, Command(CommandVerb.CLEANUP, "", "web"))
     assert [step.code for step in plan.steps] == ["plan-failures-cleared"] and plan.expected == ()
 
 

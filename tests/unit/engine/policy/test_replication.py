@@ -58,7 +58,7 @@ def test_outdated_replica_is_not_promoted_by_a_confirmation_or_a_command(witness
     sim.run(SETTLE_S)
     assert "fencing" not in sim.codes(2)
     confirm_off(sim, 2, "node1")
-    for verb in ("takeover", "group-start", "group-clear"):
+    for verb in ("takeover", "group-start", "cleanup"):
         sim.node(2).run_command(verb, group=GROUP)
     sim.node(2).run_command("group-move", "node2", GROUP)
     assert_never_promoted(sim, 2, Blocker.REPLICA_STALE)
