@@ -305,7 +305,7 @@ class HbApp(BaseApp):
         self._banner_shown = bool(lines)
         for screen in self.screen_stack:
             banners = screen.query("#band")
-            if lines and not banners and screen.is_mounted:
+            if lines and not banners and screen.is_mounted and screen.is_attached:
                 screen.mount(Bar(id="band"), before=0)
             for banner in banners.results(Bar):
                 banner.show(lines)

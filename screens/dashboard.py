@@ -123,6 +123,8 @@ class Dashboard(Screen[None]):
 
     def show_view(self, tab: View, page: View | None = None) -> None:
         """Make `tab` the current tab, and show it or the `page` that covers it. Any previous page is removed."""
+        if self.app.return_code is not None:  # queued keys are still handled after a signal, but nothing can be mounted
+            return
         old_view = self.view
         old_page = self.page
         self.tab = tab
@@ -145,7 +147,7 @@ class Dashboard(Screen[None]):
     async def _activate(self, view: View, mounting: Awaitable[None] | None) -> None:
         if mounting is not None:
             await mounting
-        if view is self.view:
+        if view is self.view and view.is_attached:
             view.activate()
             self.paint()
 

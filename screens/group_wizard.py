@@ -364,6 +364,8 @@ class GroupWizard(ModalScreen[None]):
                 self.set_focus(None)
             if old_form.is_attached:
                 await old_form.remove()
+            if not self.is_attached:  # the app is exiting
+                return
             await self.content.mount(self.form)
             self.show_problems()
             if focus and self.template_table.display:

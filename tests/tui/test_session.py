@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -34,6 +35,13 @@ async def test_ctrl_z_returns_to_the_shell_and_fg_resumes(tmp_path: Path, templa
 
     async with serving(FakeCluster(healthy_status()), tmp_path / "s"):
         await asyncio.to_thread(drive)
+
+
+async def test_key_that_is_handled_after_sigterm_causes_no_crash() -> None:
+    async with running_tui(NARROW) as tui:
+        tui.app.exit_on_signal(signal.SIGTERM)
+        tui.app.action_press("2")
+    assert tui.app.return_code == 128 + signal.SIGTERM
 
 
 async def test_escape_reconnects_without_waiting_for_the_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
