@@ -79,10 +79,13 @@ def _is_peer_host_alive(state: EngineState, group: Group, now_ns: int) -> bool |
     """Return whether the peer's host answers on its own IP address, or None without a recent probe result.
 
     A host that cannot be probed (no known address, or no local interface) counts as alive, which can only prevent a
-    takeover. A host that has replied counts as alive until it is silent for a deadtime.
+    takeover. If its address was never learned, that ends once it is confirmed to be off and does not answer for the
+    group's addresses. A host that has replied counts as alive until it is silent for a deadtime.
     """
     address_probe = group.address_probe
-    if not state.peer_base_ips or not group.environment.device:
+    if not state.peer_base_ips:
+        return not state.peer.fenced or address_probe.address_status(now_ns) in (VipStatus.PEER, VipStatus.UNKNOWN)
+    if not group.environment.device:
         return True
     if address_probe.peer_host_seen_ns and now_ns - address_probe.peer_host_seen_ns <= state.lease.deadtime_ns:
         return True

@@ -102,6 +102,21 @@ def test_power_loss_causes_a_takeover_and_the_reboot_a_failback() -> None:
     assert "failback" in [dict(event.args).get("why") for event in sim.nodes[1].log_events]
 
 
+@pytest.mark.rule("0003.5")
+@pytest.mark.parametrize("is_answering", [False, True])
+def test_confirmation_applies_to_a_peer_that_was_never_met(is_answering: bool) -> None:
+    sim = TwoNodeSim(two_node_config(exclusive=True))
+    if is_answering:
+        sim.world.machines[1].powered = True
+        sim.world.machines[1].kernel.addresses.add(VIP)
+    sim.boot(0)
+    sim.run(sim.world.config.timing.initdead_ns / SECOND + 2)
+    assert "httpd" not in sim.nodes[0].running
+    sim.command(0, "fence", NAMES[1])
+    sim.run(5)
+    assert ("httpd" in sim.nodes[0].running) is not is_answering
+
+
 def test_cleanup_ends_the_longer_wait_after_recent_failbacks() -> None:
     sim = boot_both()
     owner = sim.world.machines[1]
