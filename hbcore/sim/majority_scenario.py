@@ -180,7 +180,7 @@ def run_majority_plan(plan: RunPlan, *, on_start: Callable[[SimWorld], None] | N
     for machine, boot_ns in zip(world.machines, plan.boot_times_ns, strict=True):
         world.schedule(boot_ns, machine.boot)
     for fault in plan.faults:
-        world.schedule(fault.at_ns, partial(_inject_if_applicable, world, fault))
+        world.schedule(fault.at_ns, partial(inject_if_applicable, world, fault))
     run_measured(world, int(FAULT_PHASE_NS * plan.time_scale))
     settle_ns = int(SETTLE_NS * plan.time_scale) + recovery_limit_ns(plan.config)
     return repair_and_verify(world, checker, plan.seed, settle_ns)
@@ -235,10 +235,10 @@ def run_measured(world: SimWorld, duration_ns: int) -> None:
 
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
     for fault in draw_fault(rng, world.config):
-        _inject_if_applicable(world, fault)
+        inject_if_applicable(world, fault)
 
 
-def _inject_if_applicable(world: SimWorld, fault: FaultSpec) -> None:
+def inject_if_applicable(world: SimWorld, fault: FaultSpec) -> None:
     if _is_applicable(fault.kind, world.machines[fault.node]):
         faults.inject(world, fault)
 

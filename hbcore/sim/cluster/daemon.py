@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import EDITED_HERE
+from hbcore.engine.groups.blockers import EDITED_HERE, SCRIPT_MISSING
 from hbcore.model.commands import Command
 from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
@@ -71,6 +71,11 @@ STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
+MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
+    "start": OperationOutcome.FAILED,
+    "stop": OperationOutcome.UNKNOWN,
+    "status": OperationOutcome.NOT_INSTALLED,
+}
 
 
 class AgentBehavior(Struct):
@@ -87,6 +92,7 @@ class AgentBehavior(Struct):
         closes_first: The status says "stopped" as soon as a stop has been attempted.
         fails_to_stop_if_dead: The stop fails if the service is not running.
         has_stale_pid_file: While the service is not running, the status fails until a stop has removed the file.
+        is_missing: The agent is not installed. A service that it has started keeps running.
     """
 
     start_ns: int = 20 * MS
@@ -99,6 +105,7 @@ class AgentBehavior(Struct):
     closes_first: bool = False
     fails_to_stop_if_dead: bool = False
     has_stale_pid_file: bool = False
+    is_missing: bool = False
 
 
 class CrashPoint(Struct):
@@ -221,6 +228,11 @@ class SimDaemon:
         devices = {address.device or network.service_interface for address in group.addresses}
         return tuple(sorted(device for device in devices if not network.has_carrier(self.machine.index, device)))
 
+    def _find_host_problem(self, group: GroupDef) -> str:
+        if any(agent.is_missing for (name, _), agent in self.machine.agents.items() if name == group.name):
+            return SCRIPT_MISSING
+        return EDITED_HERE if group.name in self.machine.held_groups else ""
+
     def _read_interfaces(self) -> InterfacesRead:
         machine = self.machine
         device = machine.world.network.service_interface
@@ -231,7 +243,7 @@ class SimDaemon:
                 device,
                 machine.base_ip,
                 pings[0] if pings else "",
-                problem=EDITED_HERE if group.name in machine.held_groups else "",
+                problem=self._find_host_problem(group),
                 no_carrier=self._interfaces_without_carrier(group),
                 has_address=any(address.ip in machine.kernel.addresses for address in group.addresses),
             )
@@ -261,7 +273,8 @@ class SimDaemon:
         self._canceled_fences.discard(fence.node)
 
         def send_command() -> None:
-            if fence.node in self._canceled_fences or machine.world.fence_devices_fail:
+            is_unreachable = machine.world.fence_devices_fail or machine.index in machine.world.network.output_dropped
+            if fence.node in self._canceled_fences or is_unreachable:
                 self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
             else:
                 machine.world.schedule(POWER_OFF_DELAY_NS, power_off)  # the device acts even if the sender is lost
@@ -384,7 +397,9 @@ class SimDaemon:
         is_stop = run.operation == "stop"
         if is_stop and agent.closes_first and key in kernel.services:
             kernel.closed_services.add(key)
-        if run.operation in agent.hanging:
+        if agent.is_missing:
+            self._schedule_result(STATUS_CHECK_NS, run, MISSING_AGENT_OUTCOMES[run.operation])
+        elif run.operation in agent.hanging:
             self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif run.operation in agent.failing or (is_stop and agent.fails_to_stop_if_dead and key not in kernel.services):
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)

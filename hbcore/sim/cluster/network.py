@@ -46,6 +46,7 @@ class SimNetwork(Struct):
     pings_cut: set[int] = field(default_factory=set)  # cannot reach the ping node, although their NICs work
     icmp_dropped: set[int] = field(default_factory=set)  # the ping node answers their ARP, but not their pings
     firewalled: set[int] = field(default_factory=set)  # these machines drop all IP input; ARP still works
+    output_dropped: set[int] = field(default_factory=set)  # these machines drop all IP output; ARP still works
     foreign_ip: str = ""  # an address that a host outside the cluster claims
     has_neighbors: bool = False  # a host outside the cluster responds on the service segment
     arp_table: dict[str, bytes] = field(default_factory=dict)
@@ -60,6 +61,7 @@ class SimNetwork(Struct):
         self.pings_cut.clear()
         self.icmp_dropped.clear()
         self.firewalled.clear()
+        self.output_dropped.clear()
         self.lan_cut = self.ping_down = False
         self.foreign_ip = ""
 
@@ -90,6 +92,7 @@ class SimNetwork(Struct):
     def can_deliver_ip(self, device: str, source: int, target: int) -> bool:
         return (
             device not in self.pairs_cut
+            and source not in self.output_dropped
             and target not in self.firewalled
             and self.can_send(source, device)
             and self.can_receive(target, device)
@@ -114,7 +117,8 @@ class SimNetwork(Struct):
 
     def can_ping(self, machine: int) -> bool:
         """True if the machine gets ping replies from the ping node."""
-        return self.gateway_answers_arp(machine) and machine not in self.icmp_dropped and machine not in self.firewalled
+        is_filtered = machine in self.icmp_dropped or machine in self.firewalled or machine in self.output_dropped
+        return self.gateway_answers_arp(machine) and not is_filtered
 
     def gateway_answers_arp(self, machine: int) -> bool:
         return self.has_ping_node and not self.ping_down and machine not in self.pings_cut and self.is_on_lan(machine)

@@ -22,6 +22,7 @@ from hbcore.sim import majority_scenario, run, scenario
 from hbcore.sim.cluster.world import SimWorld
 from tests.sim.scenarios import (
     edit_scenario,
+    lasting_fault_scenario,
     lifecycle_scenario,
     membership_scenario,
     random_cluster,
@@ -37,7 +38,8 @@ RUNS, BATCH_SIZE = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
 ScenarioRunner = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
 SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the function that runs one seed
-    "lifecycle": (50, lifecycle_scenario.run_seed),
+    "lifecycle": (45, lifecycle_scenario.run_seed),
+    "lasting": (5, lasting_fault_scenario.run_seed),
     "edits": (20, edit_scenario.run_seed),
     "replication": (10, replication_scenario.run_seed),
     "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
@@ -53,6 +55,7 @@ longer than the detection time while a wanted service is down or duplicated.
 
 - `lifecycle`: two to five nodes with fence devices, and a database that is edited, moved and found running.
   No overlap is excused.
+- `lasting`: a server lacks an agent, sends only ARP or cannot stop its database. The others must serve without it.
 - `edits`: edits by command, by hand, with `--local` and with `--force`. A dropped change is a violation too.
 - `replication`: databases on DRBD, with two nodes or two and a witness. A lost write is a violation too.
 - `two-node`: two nodes without fencing, under the network faults that the [protection gaps](../safety.md) describe.
