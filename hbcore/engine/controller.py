@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import reconcile
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     ACTIVE_PHASES,
@@ -34,7 +34,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, restart
 from hbcore.engine.policy import delayed_takeover, eligibility, fencing, health, maintenance, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
-from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement, must_leave_for_agent
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
@@ -76,6 +76,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     delayed_takeover.update_reservation(state, group, now_ns)
     if group.stray_address:
         _probe_stray_resources(state, group, now_ns)
+    _stop_if_probe_lacks_agent(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
         if state.membership.leaving or _is_stray_duplicate(state, group, now_ns):
             group.lifecycle.abandon_inconclusive_probes(now_ns, leaving=state.membership.leaving)
@@ -299,6 +300,18 @@ def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     report = state.peer_reports(group).get(state.running_node(group.name, now_ns))
     return report is not None and not report.stray
+
+
+def _stop_if_probe_lacks_agent(state: EngineState, group: Group, now_ns: int) -> None:
+    """Give up a group that the cluster has started here, if a lost agent keeps its probe from ever finishing."""
+    lifecycle = group.lifecycle
+    if group.phase is not GroupPhase.PROBING or lifecycle.busy or not lifecycle.is_managed:
+        return
+    if must_leave_for_agent(state, group, now_ns) and not _must_wait_for_maintenance(state, group, now_ns):
+        lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
+        lifecycle.finish_probe(now_ns)
+        group.log.add("group-stopping", kind="stop", why=SCRIPT_MISSING)
+        _stop_unowned(state, group, SCRIPT_MISSING, now_ns)
 
 
 def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:

@@ -86,7 +86,7 @@ class ResourceState(Struct):
     finding: MonitorFinding | None = None
     has_timed_out: bool = False  # the last status action had no result, and is repeated once
     verified_ns: int = 0  # when the status last said "running"
-    agent_missing_since_ns: int = 0  # since when every monitor of the started resource has lacked its agent
+    agent_missing_since_ns: int = 0  # since when every monitor or inconclusive probe has lacked the agent
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
     stop_failures: int = 0  # consecutive failed stops
     stop_failing_since_ns: int = 0  # when the first of them ended
@@ -198,9 +198,18 @@ class ResourceState(Struct):
         return now_ns - self.verified_ns > policy.monitor_ns + policy.status_ns
 
     def has_lost_agent(self, now_ns: int) -> bool:
-        """True if the resource is monitored, and its agent has been missing for longer than an update takes."""
+        """True if the monitors or repeated probes have lacked the agent for longer than an update takes."""
+        is_unknown = self.finding is MonitorFinding.UNKNOWN or (
+            self.state is ResourcePhase.UNKNOWN and self.retry_ns > 0
+        )
         since_ns = self.agent_missing_since_ns
-        return self.finding is MonitorFinding.UNKNOWN and since_ns > 0 and now_ns - since_ns >= AGENT_UPDATE_NS
+        return is_unknown and since_ns > 0 and now_ns - since_ns >= AGENT_UPDATE_NS
+
+    def _track_missing_agent(self, now_ns: int, outcome: OperationOutcome) -> None:
+        if outcome is not OperationOutcome.NOT_INSTALLED:
+            self.agent_missing_since_ns = 0
+        elif not self.agent_missing_since_ns:
+            self.agent_missing_since_ns = now_ns
 
     def schedule_monitor(self, now_ns: int, delay_ns: int) -> None:
         """Schedule the next monitor, unless the resource is not monitored."""
@@ -239,6 +248,7 @@ class ResourceState(Struct):
         """
         resource = self.resource
         self.needs_restore = False
+        self._track_missing_agent(now_ns, outcome)
         if self.is_obsolete and self.is_stop_confirmed and outcome is not OperationOutcome.RUNNING:
             self.mark_stopped(now_ns)  # its old parameters may be the reason why every operation fails
             return
@@ -293,8 +303,7 @@ class ResourceState(Struct):
         is_inconclusive = self._excuse_result(outcome)
         self.is_settling = False
         self.is_dead = outcome is OperationOutcome.STOPPED
-        is_agent_missing = outcome is OperationOutcome.NOT_INSTALLED
-        self.agent_missing_since_ns = (self.agent_missing_since_ns or now_ns) if is_agent_missing else 0
+        self._track_missing_agent(now_ns, outcome)
         self.schedule_monitor(now_ns, policy.monitor_ns)
         if outcome in RUNNING_OUTCOMES:
             if was_settling:
@@ -309,7 +318,7 @@ class ResourceState(Struct):
             self.schedule_monitor(now_ns, min(max(age_ns, MIN_SETTLE_POLL_NS), EARLY_MONITOR_NS))
             return None
         if is_inconclusive:
-            if self.has_timed_out or is_agent_missing:
+            if self.has_timed_out or self.agent_missing_since_ns:
                 self.schedule_monitor(now_ns, min(policy.monitor_ns, STATUS_RETRY_NS))
             return MonitorFinding.UNKNOWN
         if outcome in UNUSABLE_OUTCOMES:

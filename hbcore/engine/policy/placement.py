@@ -45,7 +45,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     local_blocker = eligibility.find_local_blocker(
         state, group, now_ns, ignore=() if is_stopped else START_ONLY_BLOCKERS
     )
-    if not local_blocker and _must_leave_for_agent(state, group, now_ns):
+    if not local_blocker and must_leave_for_agent(state, group, now_ns):
         local_blocker = SCRIPT_MISSING
     if local_blocker == Blocker.STOPPED:
         return Placement(None, local_blocker)
@@ -76,7 +76,7 @@ def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
     return target not in ("", state.node_name) and _move_toward(state, group, target, now_ns).node == target
 
 
-def _must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
+def must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource has lost its agent. Its stop will fail, so the move needs fencing, as in Pacemaker."""
     if group.environment.problem != SCRIPT_MISSING:
         return False

@@ -190,6 +190,22 @@ def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig,
 
 
 @pytest.mark.system
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_owner_whose_new_daemon_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig, is_restored: bool) -> None:
+    c = Cluster(config).boot()
+    c.first.agents[DB] = AgentBehavior(is_missing=True)
+    c.first.kill_daemon()
+    c.run(50)
+    assert c.operations == []
+    c.first.agents[DB].is_missing = not is_restored
+    c.run(35)
+    if is_restored:
+        assert (c.operations, c.hosts) == ([], ["node1"])
+    else:
+        assert (c.fenced, c.hosts) == (1, ["node2"])
+
+
+@pytest.mark.system
 def test_missing_agent_does_not_stop_a_group_with_manual_failover(config: ClusterConfig) -> None:
     group = replace(config.groups[0], takeover_delay_ns=MANUAL_TAKEOVER)
     c = Cluster(replace(config, groups=(group,))).boot(15)
