@@ -120,12 +120,15 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _needs_confirmation(victim: SimMachine) -> bool:
-    """True if no other server has ever heard the node. Only a majority's fence device may act then (safety.md 11)."""
+    """True if the node is silent, and a peer has not heard it since its own start.
+
+    That peer cannot know whether the node's watchdog is armed, and in a pair it may not fence it (safety.md 11).
+    """
     config = victim.config
     if victim.index not in victim.world.network.output_dropped or not config.groups[-1].exclusive:
         return False
-    engines = (peer.engine for peer in victim.peers if peer.name not in config.witnesses)
-    was_heard = any(engine is not None and engine.state.peers[victim.name].heard_ns for engine in engines)
+    engines = (peer.engine for peer in victim.peers)
+    was_heard = all(engine is not None and engine.state.peers[victim.name].heard_ns for engine in engines)
     return not was_heard and (len(config.nodes) == 2 or not config.fencing)
 
 

@@ -12,7 +12,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.majority_scenario import MajorityRunResult
 
 
-def fault_kind(inject: Callable[..., None]) -> str:
+def fault_kind(inject: Callable[..., object]) -> str:
     """Return the name under which a fault is counted, from its function: "lone-survivor" for `_lone_survivor`."""
     return inject.__name__[1:].replace("_", "-")
 
