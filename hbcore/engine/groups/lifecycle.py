@@ -1081,7 +1081,7 @@ class GroupLifecycle:
         """True if a resource without an agent would otherwise block the move or recovery of a non-exclusive group."""
         if self.exclusive or entry.is_obsolete or entry.stop_failures < STOP_RETRIES:
             return False
-        return self.phase is GroupPhase.RECOVERING or self.after_stop is AfterStop.RELEASE
+        return self.phase is GroupPhase.RECOVERING or self.after_stop in (AfterStop.RELEASE, AfterStop.YIELD)
 
     def _record_stopped(self, now_ns: int, entry: ResourceState) -> None:
         """Record a successful stop. If the group was blocked by that resource, its stop continues."""

@@ -80,8 +80,11 @@ def must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource has lost its agent. Its stop will fail, so an exclusive group needs fencing to move."""
     if group.environment.problem != SCRIPT_MISSING:
         return False
-    is_lost = any(entry.has_lost_agent(now_ns) for entry in group.lifecycle.resources)
-    return is_lost and (not group.exclusive or fencing.can_fence_this_node(state, group, now_ns))
+    if not any(entry.has_lost_agent(now_ns) for entry in group.lifecycle.resources):
+        return False
+    if group.exclusive:
+        return fencing.can_fence_this_node(state, group, now_ns)
+    return bool(_choose_successor(state, group, now_ns))
 
 
 def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:

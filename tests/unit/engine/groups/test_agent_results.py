@@ -218,11 +218,14 @@ def test_missing_agent_does_not_stop_a_group_with_manual_failover(config: Cluste
 
 
 @pytest.mark.system
-def test_nonexclusive_group_leaves_a_node_that_has_lost_an_agent(config: ClusterConfig) -> None:
+@pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_nonexclusive_group_leaves_a_node_that_has_lost_an_agent(config: ClusterConfig, restarts: bool) -> None:
     c = Cluster(replace(config, groups=(replace(config.groups[0], exclusive=False),))).boot()
-    c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED, failing=STOP)
+    c.first.agents[DB] = AgentBehavior(is_missing=True)
     c.first.kernel.services.remove(DB)
-    c.run(80)
+    if restarts:
+        restart_hbcored(c.first)
+    c.run(85)
     assert (c.fenced, c.hosts) == (0, ["node2"])
 
 
