@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import controller, event_handlers, idle_groups, node_report, reconcile
 from hbcore.engine.checkpoint import Checkpoint
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
@@ -136,6 +136,7 @@ class Engine:
         }
         for node_index, peer_snapshot in snapshot.peers.items():
             peers[config.name_of(node_index)].resume(peer_snapshot, snapshot.stall_ended_ns)
+        membership = LocalMembership(incarnation=incarnation, known_timers=stored.known_timers)
         if not config.uses_majority:
             peer, off = peers[config.peer_of(node_name)], stored.peer_off
             if not peer.macs:
@@ -144,6 +145,7 @@ class Engine:
             same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
             if off is not None and same_run and max(pulse_started_ns, peer.heard_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
+                membership.may_start_alone = off.may_start_alone
         # A node that was confirmed off may have returned, and forced quorum, while this one was down.
         overrides = (
             override for override in stored.overrides if resumed or override.kind not in ("off", IGNORE_ARP_OVERRIDE)
@@ -158,7 +160,7 @@ class Engine:
             ConfigSync(config.digest()),
             ConstraintIndex.from_groups(config.groups),
             PulseStatus(initial_ping_sent_ns=dict(snapshot.ping_answered_ns)),
-            LocalMembership(incarnation=incarnation, known_timers=stored.known_timers),
+            membership,
             former_macs=stored.own_macs,
             version=version,
             exclusive_keys=stored.exclusive_keys,
@@ -558,12 +560,14 @@ class Engine:
         """True if the group can start here. Two-node mode only.
 
         The wait for a lost peer to stop an exclusive group also runs while the groups that it needs are taken over.
+        A node that has started alone keeps probing, so that it can refuse a wrong confirmation.
         """
         state = self.state
         if eligibility.is_eligible(state, group, now_ns):
             return True
         is_waiting = group.exclusive and state.peer.state(now_ns) is PeerState.LOST
-        return is_waiting and not eligibility.find_local_blocker(state, group, now_ns, ignore=CONSTRAINT_BLOCKERS)
+        ignored = (*CONSTRAINT_BLOCKERS, Blocker.STARTED_ALONE)
+        return is_waiting and not eligibility.find_local_blocker(state, group, now_ns, ignored)
 
     def _schedule_majority_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
         """Like `_schedule_probe`, for majority mode.

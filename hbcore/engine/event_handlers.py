@@ -216,8 +216,6 @@ def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) ->
             evidence.append(ReportEvidence(group.name, "base", event.started_ns))
         if event.neighbours and group.holds_lease:
             evidence.append(ReportEvidence(group.name, "neighbour", event.started_ns))
-        if group.exclusive and address_probe.foreign_macs and not group.holds_lease and not state.peer.heard_ns:
-            state.membership.has_seen_stranger = True
         if group.is_owner:
             if group.address_probe.foreign_macs:
                 group.record_conflict(now_ns, group.address_probe.foreign_macs[0])

@@ -98,7 +98,7 @@ class LocalMembership(Struct):
         abstain_until_ns: This node casts no vote until then, because a vote from before its restart may still count.
         observing_since_ns: Since when this node has had quorum without a stall (`hbcore.engine.membership.grace`).
         known_timers: See `StoredState.known_timers`, as of this daemon's start.
-        has_seen_stranger: Before the peer was heard, an unknown host answered for an exclusive group's address.
+        may_start_alone: An operator has fenced the peer, confirmed it off or promoted a replica without it.
     """
 
     leaving: bool = False
@@ -110,7 +110,7 @@ class LocalMembership(Struct):
     abstain_until_ns: int = 0
     observing_since_ns: int = 0
     known_timers: TakeoverTimers = NO_TIMERS
-    has_seen_stranger: bool = False
+    may_start_alone: bool = False
 
     def has_duplicate_name(self, now_ns: int, deadtime_ns: int) -> bool:
         return self.refused or (bool(self.duplicate_seen_ns) and now_ns - self.duplicate_seen_ns <= deadtime_ns)
@@ -754,6 +754,14 @@ class EngineState:
             and peer_report.epoch > group.ownership.epoch
         )
 
+    @property
+    def has_started_alone(self) -> bool:
+        """True if this node of a pair has not heard its peer since it started, and no operator has intervened.
+
+        It may have been replaced, or have missed a change of the configuration, while it was down.
+        """
+        return not self.uses_majority and not self.peer.heard_ns and not self.membership.may_start_alone
+
     # -- Persistence ---------------------------------------------------------------------------------------------------
 
     @property
@@ -769,7 +777,13 @@ class EngineState:
         groups = tuple(group.to_stored() for group in self.groups.values())
         peer_off = None
         if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
-            peer_off = StoredConfirmation(peer.name, self.membership.incarnation, peer.fenced_ns, peer.fenced_by_device)
+            peer_off = StoredConfirmation(
+                peer.name,
+                self.membership.incarnation,
+                peer.fenced_ns,
+                peer.fenced_by_device,
+                self.membership.may_start_alone,
+            )
         keys = self.exclusive_keys + self.former_exclusive_keys
         return StoredState(
             groups,

@@ -127,6 +127,7 @@ class StoredConfirmation(Struct, frozen=True):
     local_incarnation: int  # the incarnation of this node that received it
     at_ns: int
     by_device: bool
+    may_start_alone: bool = False  # see LocalMembership
 
 
 class StoredState(Struct, frozen=True):

@@ -190,6 +190,7 @@ ALARMS: dict[str, AlarmKind] = {
     "why-vip-answers":              AlarmKind("group-down", "critical", "group", SOON, "contact", is_peer_alive=True),
     "why-host-answers":             AlarmKind("group-down", "critical", "group", SOON, "contact", is_peer_alive=True),
     "why-still-answers":            AlarmKind("group-down", "critical", "group", SOON, "contact"),
+    "why-started-alone":            AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-node-list-differs":        AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-timing-unconfirmed":       AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-ping-target-lost":         AlarmKind("group-down", "critical", "group", SOON, "contact"),

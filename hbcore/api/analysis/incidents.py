@@ -54,7 +54,7 @@ FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed
 
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
-_CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced")
+_CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone")
 _DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
 # The causes that keep a node from taking over, which explains why a group has no redundancy.

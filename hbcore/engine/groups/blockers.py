@@ -50,6 +50,7 @@ class Blocker(StrEnum):
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
     CONFIG_DIFFERS = "config-differs"  # the node's definition of the group is outdated or disputed
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
+    STARTED_ALONE = "started-alone"  # a node of a pair has not heard its peer since it started
     PEER_LEFT = "peer-left"
     PEER_LOST = "peer-lost"
     PEER_ONE_WAY = "peer-not-two-way"

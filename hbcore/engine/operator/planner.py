@@ -7,7 +7,7 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import dropwhile
 
@@ -130,6 +130,8 @@ def execute_plan(
     plan, command = event.plan, event.plan.command
     actor, stored = event.actor, state.to_stored()
     apply_overrides(state.overrides, plan, state.unix_s(now_ns), actor.name or str(actor.uid), actor.reason)
+    if command.verb in (CommandVerb.FENCE, CommandVerb.DRBD_PROMOTE):
+        state.membership.may_start_alone = True
     if command.device:
         state.peers[command.node].fence_attempt.requested = True
     elif command.verb is CommandVerb.FENCE:
@@ -944,16 +946,9 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 steps.append(PlanStep("blocked", name, node, code=blocker))
         overrides.append(("off", command.node, incarnation, 0))
         return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
-    expected = []
-    targets = place_groups(state, now_ns)
-    for group in state.groups.values():
-        if not group.is_owner:
-            lifted = {Blocker.REPLICA_PEER_UNFENCED, *(CONSTRAINT_BLOCKERS if targets[group.name] else ())}
-            code = eligibility.find_local_blocker(state, group, now_ns, ignore=lifted)
-            args = (("node", state.node_name),)
-            steps.append(PlanStep("blocked" if code else "start", group.name, state.node_name, "", -1, code, args))
-            if not code:
-                expected.append((group.name, state.node_name))
+    steps += _forecast_lone_starts(state, now_ns)
+    warnings += _warn_of_missed_changes(state)
+    expected = [(step.subject, step.node) for step in steps if step.kind == "start"]
     waiting_groups = [
         group
         for group in state.groups.values()
@@ -963,6 +958,25 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     return CommandPlan(
         command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=tuple(expected)
     )
+
+
+def _forecast_lone_starts(state: EngineState, now_ns: int) -> Iterator[PlanStep]:
+    """Yield whether this node of a pair starts each group that it does not own, once its peer is known to be off."""
+    targets = place_groups(state, now_ns, Assumptions(lost=frozenset(state.peers)))
+    args = (("node", state.node_name),)
+    for group in state.groups.values():
+        if group.is_owner:
+            continue
+        lifted = {Blocker.REPLICA_PEER_UNFENCED, Blocker.STARTED_ALONE}
+        if targets[group.name]:
+            lifted |= CONSTRAINT_BLOCKERS
+        code = eligibility.find_local_blocker(state, group, now_ns, ignore=lifted)
+        yield PlanStep("blocked" if code else "start", group.name, state.node_name, code=code, args=args)
+
+
+def _warn_of_missed_changes(state: EngineState) -> Iterator[tuple[str, MessageArgs]]:
+    if state.has_started_alone:
+        yield "started-alone-warning", (("node", state.node_name),)
 
 
 def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
@@ -1050,7 +1064,11 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     power_off_step = PlanStep("mode", command.node, command.node, "", -1, "plan-power-off", (("node", command.node),))
     forecast = forecast_node_loss(state, command, now_ns)
     expected = tuple((step.subject, step.to) for step in forecast.steps if step.kind == "move")
-    return replace(forecast, steps=(power_off_step, *forecast.steps), level=4, expected=expected)
+    steps = [power_off_step, *forecast.steps]
+    if state.has_started_alone:  # no group is known to run on the peer, so the forecast has none
+        steps += _forecast_lone_starts(state, now_ns)
+    warnings = (*forecast.warnings, *_warn_of_missed_changes(state))
+    return replace(forecast, steps=tuple(steps), warnings=warnings, level=4, expected=expected)
 
 
 def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -1106,7 +1124,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     if state.running_node(group.name, now_ns) == other or not eligibility.find_blocker(state, other, group, now_ns):
         raise CommandRefusedError("promote-peer-current", group=group.name, other=other)
     if reason := eligibility.find_local_blocker(
-        state, group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS}
+        state, group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS, Blocker.STARTED_ALONE}
     ):
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     args = (("node", node), ("other", other))
@@ -1118,7 +1136,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     return CommandPlan(
         command,
         tuple(steps),
-        ((loss, args), ("promote-may-split", args)),
+        ((loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)),
         level=4,
         expected=((group.name, node),),
     )

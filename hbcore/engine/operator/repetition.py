@@ -16,7 +16,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
-from hbcore.engine.policy import eligibility, forced_quorum, replication, two_node
+from hbcore.engine.policy import eligibility, forced_quorum, replication
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
@@ -115,7 +115,7 @@ def _is_confirmed_off(state: EngineState, node: str, now_ns: int) -> bool:
     if replication.awaits_off_proof(state, node, now_ns):
         return False
     if not state.uses_majority:
-        return state.peers[node].fenced and not two_node.may_have_been_removed(state)
+        return state.peers[node].fenced and not state.has_started_alone
     has_majority = quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     is_recent = node not in forced_quorum.find_stale_confirmations(state, now_ns)
     return state.is_confirmed_off(state.peers[node]) and (has_majority or is_recent)

@@ -94,6 +94,18 @@ def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
     return awaited and not find_blocker(state, replication.find_peer(state, group).name, group, now_ns)
 
 
+def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the end of `initdead` does not permit this node of a pair to take over the group.
+
+    This is Corosync's `wait_for_all`, for exclusive groups (docs/decisions/0003, point 44). It does not apply to a
+    group that has kept running through a crash of hbcored.
+    """
+    if not group.exclusive or not state.has_started_alone or group.is_owner:
+        return False
+    has_kept_running = group.ownership.assigned and group.lifecycle.is_managed
+    return not has_kept_running and state.peer.state(now_ns) is PeerState.LOST
+
+
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
     """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
     yield from _maintenance_blockers(state, node, group, now_ns)
@@ -156,6 +168,8 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield group.environment.problem
     if _must_yield_for_carrier(state, group, now_ns):
         yield Blocker.NO_CARRIER
+    if must_wait_for_peer(state, group, now_ns):
+        yield Blocker.STARTED_ALONE
     if group.takeover_delayed:
         yield Blocker.TAKEOVER_DELAYED
     if group.election.unlisted_node:

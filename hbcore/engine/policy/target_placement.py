@@ -181,6 +181,8 @@ def stable_for_ns(state: EngineState, group: Group, node: str, now_ns: int) -> i
 def _list_lifted(state: EngineState, group: Group, node: str, now_ns: int, assumed: Assumptions) -> set[str]:
     """Return the blockers that do not count against `node`."""
     lifted: set[str] = set(CONSTRAINT_BLOCKERS)
+    if assumed.lost:
+        lifted.add(Blocker.STARTED_ALONE)
     if node in assumed.online:
         lifted |= STANDBY_BLOCKERS
     if group.name in assumed.cleared:

@@ -302,25 +302,11 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
 
 def _find_startup_doubt(state: EngineState) -> str:
     """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
-    if may_have_been_removed(state):
+    if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
         return "node-list-differs"
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
     # The peer would not wait for the end of the longer leases (docs/decisions/0040).
     return "timing-unconfirmed" if is_longer and not state.peer.fenced else ""
-
-
-def may_have_been_removed(state: EngineState) -> bool:
-    """True if this node has never heard its peer, but has noticed a host that may be its replacement.
-
-    That host has the same key and another node list, or it has the address of an exclusive group. The latter is the
-    only sign if the heartbeats are unicast.
-
-    A fence device cannot settle that: the former peer may be off while this node's replacement runs the groups.
-    """
-    peer = state.peer
-    is_confirmed = peer.fenced and peer.confirmed_by_operator
-    has_sign = state.config_sync.node_list_mismatch_ns > 0 or state.membership.has_seen_stranger
-    return has_sign and not peer.heard_ns and not is_confirmed
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
@@ -400,6 +386,8 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""
     inputs = decision_inputs(state, group, now_ns)
     row = select_row(False, inputs)
+    if eligibility.must_wait_for_peer(state, group, now_ns) and inputs.vip is not VipStatus.PEER:
+        return eligibility.find_local_blocker(state, group, now_ns)
     match row.action:
         case TableAction.CLAIM:
             return find_claim_blocker(state, group, inputs, now_ns) or "claiming-now"

@@ -406,8 +406,10 @@ MESSAGES: dict[str, str] = {
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
     "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
     "in hbcore.yaml",
-    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list or "
-    "a group's address. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list. "
+    "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-started-alone": "not started: {node} has not heard {peer} since it started. Start hbcored on {peer}. If "
+    "{peer} is off, and the cluster was not changed while {node} was down: `hbctl fence confirm {peer}`",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
     "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
@@ -524,6 +526,8 @@ MESSAGES: dict[str, str] = {
     "peer-may-take-over": "the command cannot reach {other}: if that node is running, it will take over {group}",
     "confirm-off-warning": "if {node} is in fact running, its groups will run on two nodes and corrupt data on shared "
     "disks",
+    "started-alone-warning": "if {node} was replaced or missed a configuration change while it was down, its groups "
+    "can run twice or use old data",
     "already-standby": "{node} is already in standby",
     "other-standby": "{other} is already in standby, so no node would be left to run groups",
     "not-standby": "{node} is not in standby",

@@ -263,6 +263,9 @@ class InvariantChecker:
                 and uptime_ns < machine.config.timing.initdead_ns
             ):
                 self._record_violation("S2", group.name, f"claim {acquired_by} only {uptime_ns // MS} ms after boot")
+            is_unconfirmed = acquired_by != "F1" and not engine.state.peer.heard_ns
+            if is_unconfirmed and group.exclusive and not group.lifecycle.is_managed:
+                self._record_violation("S2", group.name, f"claim {acquired_by} by a node that started alone")
             if self._time_since_pause_ns(machine) < machine.lease.deadtime_ns + machine.lease.claim_ns:
                 # its clock was stopped, so an old silence seems current
                 self._gap_seen_ns["H5", group.name] = world.now

@@ -64,6 +64,20 @@ def test_lone_owner_recovers_its_database_after_a_crash_of_pulse() -> None:
         assert_outcome(c, ["node1", "node1"], fences=0)
 
 
+@pytest.mark.parametrize("command", ["fence confirm", "node fence"])
+def test_node_that_boots_alone_waits_for_an_operator(command: str) -> None:
+    with DatabaseCluster(PAIR) as c:
+        start(c)
+        c.power_off("node2")
+        c.power_off("node1")
+        c.power_on("node2")
+        until(lambda: "why-started-alone" in alarms(c, "node2"), 60)
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert (c.starts(), c.hbctl("node2", "health").code) == (["node1"], 2)
+        hbctl(c, "node2", *command.split(), "node1")
+        c.wait_serving("node2")
+
+
 def test_confirmed_survivor_serves_although_the_ping_node_has_failed_too() -> None:
     with DatabaseCluster(PAIR, fencing=False) as c:
         start(c)

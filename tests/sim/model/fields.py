@@ -171,7 +171,7 @@ FIELDS: dict[type, FieldSpec] = {
         ages={"drained_ns": DEAD_TICKS + 2},
     ),
     LocalMembership: _field_spec(
-        constant="refused duplicate_seen_ns incarnation quorum_seen_ns known_timers has_seen_stranger",
+        constant="refused duplicate_seen_ns incarnation quorum_seen_ns known_timers may_start_alone",
         reset={"leaving": bool, "left": bool, "abstain_until_ns": int, "observing_since_ns": int},
     ),
     PeerView: _field_spec(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.model.config import ClusterConfig
 from hbcore.model.events import NodeListMismatch
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.engine.plan_states import A, sim_in_state
@@ -137,21 +138,38 @@ def test_node_that_may_have_been_replaced_takes_no_free_address() -> None:
     assert sim.owners() == ["node2"]
 
 
-def test_lone_node_starts_no_database_whose_address_an_unknown_host_has_had() -> None:
-    """With unicast links, a replaced machine hears no heartbeat from the node that has replaced it."""
-    config = with_fence_devices(database_config(2))
+def boot_alone(config: ClusterConfig, number: int) -> MajoritySim:
+    """Return a pair that has lost power, and of which only one node has booted again."""
     sim = MajoritySim(config)
     sim.world.run(3)
-    for number in (1, 2):
-        sim.node(number).power_off()
-    sim.world.network.foreign_ip = config.groups[0].addresses[0].ip
-    sim.node(2).boot()
-    sim.world.run(30)
-    sim.world.network.foreign_ip = ""
-    sim.world.run(10)
+    sim.node(1).power_off()
+    sim.node(2).power_off()
+    sim.node(number).boot()
+    sim.world.run(40)
+    return sim
+
+
+@pytest.mark.parametrize("has_devices", [False, True])
+@pytest.mark.parametrize(("number", "peer"), [(1, "node2"), (2, "node1")])
+def test_node_that_boots_alone_starts_no_database_without_an_operator(
+    number: int, peer: str, has_devices: bool
+) -> None:
+    """It cannot know whether it has been replaced, or has missed a change."""
+    config = database_config(2)
+    sim = boot_alone(with_fence_devices(config) if has_devices else config, number)
     assert nodes_running(sim) == []
-    assert sim.node(2).run_command("fence", "node1") == ""
+    assert sim.node(number).run_command("fence", peer) == ""
     sim.world.run(2)
+    assert nodes_running(sim) == [f"node{number}"]
+
+
+def test_node_that_has_met_its_peer_since_it_booted_takes_over() -> None:
+    sim = boot_alone(with_fence_devices(database_config(2)), 2)
+    sim.node(1).boot()
+    sim.world.run(5)
+    assert nodes_running(sim) == ["node1"]
+    sim.node(1).power_off()
+    sim.world.run(10)
     assert nodes_running(sim) == ["node2"]
 
 

@@ -239,6 +239,9 @@ def test_restarted_survivor_takes_over_only_if_it_saw_a_protected_peer_disconnec
     sim.node(2).kill_hbcored()
     sim.node(2).start_hbcored()
     sim.run(20)
+    assert sim.writers() == []
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.run(5)
     assert sim.writers() == ([2] if saw_the_loss else [])
 
 
