@@ -58,6 +58,7 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
     _unpin_from_removed_node(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
+    _update_fault(state, group, now_ns)
     _update_self_fencing(state, group, now_ns)
     queue_hooks(state, group)
     if group.restart or restart.is_unanswered(state, group):
@@ -84,7 +85,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
             return
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
-    group.lifecycle.expire_failure(now_ns)
+    # If its failures expired, a dependent that runs nowhere would move its primary from node to node forever.
+    group.lifecycle.expire_failure(now_ns, restarts_timeout=_is_waiting_dependent(state, group, now_ns))
     if group.ownership.declined_start and state.running_node(group.name, now_ns):
         group.ownership.declined_start = False
     _conclude_move(state, group, now_ns)
@@ -122,6 +124,20 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
             _stop_if_unwanted(state, group, now_ns)
         case _:
             assert_never(verdict)
+
+
+def _is_waiting_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group should be running with another, but runs nowhere."""
+    if not group.definition.runs_with:
+        return False
+    return state.is_enabled(group.name) and not state.running_node(group.name, now_ns)
+
+
+def _update_fault(state: EngineState, group: Group, now_ns: int) -> None:
+    if not group.definition.runs_with or not eligibility.is_barred_by_fault(state, group, now_ns):
+        group.fault_since_ns = 0
+    elif not group.fault_since_ns:
+        group.fault_since_ns = now_ns
 
 
 # -- Starting ----------------------------------------------------------------------------------------------------------

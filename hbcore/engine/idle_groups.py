@@ -30,9 +30,11 @@ def shared_inputs(state: EngineState, now_ns: int) -> object:
         for check in state.connectivity.values()
     ]
     running_nodes = [state.running_node(name, now_ns) for name in state.constraint_index.referenced]
+    dependents = (state.groups[name] for names in state.constraint_index.dependents.values() for name in names)
     return (
         peers,
         running_nodes,
+        [(group.phase, group.lifecycle.failed, group.fault_since_ns) for group in dependents],
         state.overrides.digest(),
         state.membership.leaving,
         state.membership.refused,

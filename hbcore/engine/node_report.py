@@ -143,6 +143,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.stray,
             entry.unresolved,
             entry.stays_up,
+            entry.faulty,
         )
         for entry in report.groups
     ]
@@ -177,6 +178,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         unresolved=_is_unresolved(state, group),
         holders_silent=_are_holders_silent(state, group, now_ns),
         stays_up=group.stays_up,
+        faulty=bool(group.fault_since_ns),
     )
 
 

@@ -143,7 +143,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 38 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 37 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions, or NOT_APPLIED.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -164,6 +164,7 @@ class GroupReport(Struct, frozen=True):
             a removed, exclusive group that may have the same resources.
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
+        faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.
     """
 
     group: int
@@ -187,6 +188,7 @@ class GroupReport(Struct, frozen=True):
     unresolved: bool = False
     holders_silent: bool = False
     stays_up: bool = False
+    faulty: bool = False
 
     @property
     def is_blocked(self) -> bool:

@@ -57,11 +57,9 @@ class _PlacementTranslator:
         for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
             self._add_order(group_id, self._get_anchor(other))
         if group.runs_with:
-            # Pacemaker would let this group's scores and failures move the other one, so it gets no scores of its own.
+            # Pacemaker would let this group's scores move the other one, so it gets no scores of its own.
             for other in group.runs_with:
                 self._add_colocation(group_id, "runs-with", self._get_anchor(other), "INFINITY")
-            element = next(item for item in conversion.resources if item.get("id") == group_id)
-            add_attributes(element, "meta_attributes", {"critical": "false"})
         else:
             self._add_preferences(group, group_id)
             for other in group.never_with:

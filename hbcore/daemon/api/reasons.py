@@ -15,7 +15,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, delayed_takeover, eligibility, maintenance
+from hbcore.engine.policy import clearance, delayed_takeover, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -126,6 +126,7 @@ def group_message_args(
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
         "preferred_node": state.failback_node(group),
         **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
+        "dependents": _format_groups(state, (other.name for other in influence.list_dependents(state, group))),
         "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
         "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
         "checks": abbreviate_names([check.definition.name for check in group.checks.failing]) or "-",

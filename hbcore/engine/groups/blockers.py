@@ -41,6 +41,7 @@ class Blocker(StrEnum):
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
     TOGETHER = "follows-group"
     APART = "keeps-apart"
+    DEPENDENT = "dependent-cannot-run"  # a group that runs with it cannot run there (hbcore.engine.policy.influence)
     UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group

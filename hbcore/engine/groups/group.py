@@ -78,6 +78,7 @@ class Group:
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
+    fault_since_ns: int = 0  # since when `GroupReport.faulty` has applied; 0 if it does not
     stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
     needs_reset: bool = False  # its stop has failed, and the watchdog is to reset this node

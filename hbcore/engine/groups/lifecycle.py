@@ -569,12 +569,12 @@ class GroupLifecycle:
         if self.stop_reason[0] == loss and now_ns - self.opened_ns < self.failure_timeout_ns:
             self.failed_earlier = True
 
-    def expire_failure(self, now_ns: int) -> None:
+    def expire_failure(self, now_ns: int, *, restarts_timeout: bool = False) -> None:
         """Expire a start or monitor failure once enough time has passed.
 
         After FAILURE_BACKOFF_NS, this node may run the group again if necessary. After the failure timeout, the group
         may also fail back to it. Both periods double with each consecutive failure. A failed stop never expires,
-        because the group does not become idle.
+        because the group does not become idle. With `restarts_timeout`, only the backoff can end.
         """
         if self.stray_copies and now_ns - self.stray_since_ns >= self.failure_timeout_ns:
             self.stray_copies = ()
@@ -592,7 +592,9 @@ class GroupLifecycle:
             self.failed_since_ns = now_ns
             self.failure_streak += self.failed
         scaled_age_ns = (now_ns - self.failed_since_ns) >> min(max(self.failure_streak - 1, 0), MAX_BACKOFF_DOUBLINGS)
-        if scaled_age_ns >= self.failure_timeout_ns:
+        if restarts_timeout and not self.failed:
+            self.failed_since_ns = now_ns
+        elif scaled_age_ns >= self.failure_timeout_ns and not restarts_timeout:
             self.failed = self.failed_earlier = False
             self.log.add("failure-expired")
         elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:

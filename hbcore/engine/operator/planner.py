@@ -35,7 +35,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
-from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, replication
+from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, influence, replication
 from hbcore.engine.policy.placement import FAILBACK_DAMPED, FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.target_placement import (
     Assumptions,
@@ -277,7 +277,9 @@ def _block_by_constraint(state: EngineState, step: PlanStep, targets: Mapping[st
     """Return a "blocked" step for a move or start that only a constraint keeps out of the placement `targets`."""
     node = step.to or step.node
     blockers = constraints.find_blockers(state.groups[step.subject].configured, node, targets.__getitem__)
-    return replace(step, kind="blocked", code=next(blockers, Blocker.APART), args=(("node", node),))
+    is_avoided = influence.is_avoided(state, state.groups[step.subject], node, "")
+    code = next(blockers, Blocker.DEPENDENT if is_avoided else Blocker.APART)
+    return replace(step, kind="blocked", code=code, args=(("node", node),))
 
 
 def _build_failback_step(
@@ -345,7 +347,7 @@ def _explain_move(state: EngineState, group: Group, source: str, target: str) ->
         return "plan-moves-to-healthy-node"
     if target == state.failback_node(group) and target in list_wanted_nodes(state, group, source):
         return "by-failback"
-    if state.constraint_index.has_rivals(group.name):
+    if state.constraint_index.has_rivals(group.name) or influence.is_avoided(state, group, source, source):
         return "plan-moves-by-constraint"
     return "plan-moves-to-preferred"
 
@@ -572,7 +574,7 @@ def _build_requested_moves(
 
 
 def _has_constraints(state: EngineState, group: str) -> bool:
-    return group in state.constraint_index.influences
+    return group in state.constraint_index.influences or group in state.constraint_index.dependents
 
 
 def _compute_pin_expiry(state: EngineState, command: Command, now_ns: int) -> int:

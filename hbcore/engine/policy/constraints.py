@@ -57,11 +57,13 @@ class ConstraintIndex(Struct, frozen=True):
         gives_way_to: For each primary that is subject to an anti-colocation, the groups that take precedence over it,
             as (itself or one of its dependents, the other group).
         influences: For each group with constraints, the groups on which its placement depends directly.
+        dependents: For each group, those that name it in `runs_with`.
     """
 
     referenced: tuple[str, ...]
     gives_way_to: dict[str, tuple[tuple[str, str], ...]] = {}
     influences: dict[str, tuple[str, ...]] = {}
+    dependents: dict[str, tuple[str, ...]] = {}
 
     @classmethod
     def from_groups(cls, groups: Sequence[GroupDef]) -> ConstraintIndex:
@@ -78,7 +80,12 @@ class ConstraintIndex(Struct, frozen=True):
             earlier = (other for other in apart[group.name] if position[primaries[other]] < position[primary])
             gives_way_to[primary] = (*gives_way_to.get(primary, ()), *((group.name, other) for other in earlier))
             influences[primary].append(group.name)
-        return cls(tuple(referenced), gives_way_to, {name: tuple(names) for name, names in influences.items() if names})
+        dependents: dict[str, tuple[str, ...]] = {}
+        for group in groups:
+            for other in group.runs_with:
+                dependents[other] = (*dependents.get(other, ()), group.name)
+        constrained = {name: tuple(names) for name, names in influences.items() if names}
+        return cls(tuple(referenced), gives_way_to, constrained, dependents)
 
     def has_rivals(self, name: str) -> bool:
         """True if the group is a primary, and it or one of its dependents has an anti-colocation."""

@@ -5,8 +5,15 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from itertools import chain
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import (
+    CONSTRAINT_BLOCKERS,
+    REPLICA_BLOCKERS,
+    STANDBY_BLOCKERS,
+    START_ONLY_BLOCKERS,
+    Blocker,
+)
 from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
@@ -50,6 +57,20 @@ def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
     all_in_standby = all(find_blocker(state, node, group, now_ns) == Blocker.PEER_STANDBY for node in state.peers)
     return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
+
+
+def is_barred_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a fault of this host, its network, a replica or a mandatory check keeps the group from running here."""
+    problem = group.environment.problem
+    is_tolerated = problem in START_ONLY_BLOCKERS and group.phase is GroupPhase.RUNNING
+    if problem not in ("", Blocker.HOST_NOT_INSPECTED) and not is_tolerated:
+        return True
+    return (
+        bool(group.carrier_lost_ns)
+        or _is_cut_off(state, group, now_ns)
+        or replication.find_local_blocker(state, group, now_ns) in REPLICA_BLOCKERS
+        or health.must_stop(state, group, state.node_name)
+    )
 
 
 def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:

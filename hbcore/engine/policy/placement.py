@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import SCRIPT_MISSING, START_ONLY_BLOCKERS, B
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility, fencing, health, target_placement
+from hbcore.engine.policy import eligibility, fencing, health, influence, target_placement
 from hbcore.engine.policy.target_placement import find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
@@ -22,9 +22,10 @@ FAILBACK_FAILED_EARLIER = "failback-failed-earlier"
 FAILBACK_DAMPED = "failback-damped"  # see `hbcore.engine.groups.failback`
 FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `GroupDef.failback_delay_ns` yet
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
-FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED)  # these end with time alone
+DEPENDENT_WAITS = "dependent-waits"  # a move for a dependent is due, but may not begin yet
+FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED, DEPENDENT_WAITS)  # these end with time alone
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
-AUTOMATIC_MOVES = ("failback", Blocker.APART)
+AUTOMATIC_MOVES = ("failback", Blocker.APART, Blocker.DEPENDENT)
 
 
 class Placement(Struct, frozen=True):
@@ -55,6 +56,12 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(successor, local_blocker)
     if reason := health.find_stop_reason(group):
         return Placement(None, reason)
+    if (
+        group.definition.runs_with
+        and group.lifecycle.failed
+        and find_target(state, group, now_ns) not in ("", state.node_name)
+    ):
+        return Placement(None, Blocker.FAILED_HERE)  # a restart in place would clear the failure that moves its primary
     if group.phase is GroupPhase.IDLE and not local_blocker and _is_primary_leaving(state, group, now_ns):
         return Placement(None, Blocker.TOGETHER)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
@@ -101,7 +108,7 @@ def _may_belong_elsewhere(state: EngineState, group: Group, now_ns: int) -> bool
     if group.phase is GroupPhase.IDLE:
         # If it has come back unstarted, the nodes disagree about its rivals. Any node is then better than none.
         return not group.ownership.declined_start
-    if _is_occupied(state, group, state.node_name, now_ns):
+    if _is_occupied(state, group, state.node_name, now_ns) or _is_avoided(state, group, state.node_name):
         return True
     wanted = target_placement.list_wanted_nodes(state, group, state.node_name)
     # The other group may be due to leave that node, but a failback waits until it has.
@@ -123,6 +130,11 @@ def _is_occupied(state: EngineState, group: Group, node: str, now_ns: int) -> bo
     )
 
 
+def _is_avoided(state: EngineState, group: Group, node: str) -> bool:
+    """True if a dependent of a group that this node holds cannot run on `node`."""
+    return influence.is_avoided(state, group, node, "" if group.phase is GroupPhase.IDLE else state.node_name)
+
+
 def _is_primary_leaving(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a group with which this one is colocated is about to move away from this node."""
     for name in group.definition.runs_with:
@@ -137,6 +149,9 @@ def _is_primary_leaving(state: EngineState, group: Group, now_ns: int) -> bool:
 def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> Placement:
     """Return the move to the peer `target` if it may begin now, and otherwise the reason why the group stays."""
     is_wanted = target in target_placement.list_wanted_nodes(state, group, state.node_name)
+    if _is_avoided(state, group, state.node_name) and not (is_wanted and state.is_move_pending(group)):
+        wait = _find_dependent_delay(state, group, target, now_ns)
+        return Placement(state.node_name, wait) if wait else Placement(target, Blocker.DEPENDENT)
     has_rivals = state.constraint_index.has_rivals(group.name)
     if is_wanted:
         reason = "pinned" if state.is_move_pending(group) else "failback"
@@ -162,7 +177,8 @@ def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
     if first == state.node_name:
         return "pinned" if state.pinned_node(group.name) else ""
     if state.is_move_pending(group):
-        return eligibility.find_move_blocker(state, first, group, now_ns) or Blocker.APART
+        constraint = Blocker.DEPENDENT if _is_avoided(state, group, first) else Blocker.APART
+        return eligibility.find_move_blocker(state, first, group, now_ns) or constraint
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"
     ahead = target_placement.list_wanted_nodes(state, group, state.node_name)
@@ -171,8 +187,26 @@ def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
         return code
     if _is_occupied(state, group, node, now_ns):
         return Blocker.APART
+    if _is_avoided(state, group, node):
+        return Blocker.DEPENDENT
     code = _find_failback_delay(state, group, node, now_ns)
     return code or (Blocker.APART if state.constraint_index.has_rivals(group.name) else "")
+
+
+def _find_dependent_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
+    """Like `_find_move_delay`, for a move away from this node because a dependent cannot run here."""
+    if code := eligibility.find_move_blocker(state, node, group, now_ns):
+        return code
+    if group.phase is GroupPhase.IDLE:
+        return ""
+    if not influence.has_failed_dependent(state, group):  # failures need no damping, because each bars a node
+        if group.failback.manual:
+            return FAILBACK_DAMPED
+        if group.lifecycle.is_starting or not influence.has_lasting_fault(state, group, node, now_ns):
+            return DEPENDENT_WAITS
+    is_stable = stable_for_ns(state, group, node, now_ns) >= state.lease.failback_delay_ns
+    is_quorate = quorum.is_quorate(state, quorum.contact_peers(state, now_ns))
+    return "" if is_stable and is_quorate and not influence.is_report_pending(state, group, node) else DEPENDENT_WAITS
 
 
 def _find_failback_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
@@ -190,6 +224,8 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         return FAILBACK_DAMPED
     if state.has_failed_earlier(node, group):
         return FAILBACK_FAILED_EARLIER
+    if group.phase is not GroupPhase.IDLE and influence.is_report_pending(state, group, node):
+        return "failback-waits"
     stable_ns = state.lease.failback_delay_ns
     if group.failback.unplanned:
         stable_ns = max(stable_ns, state.lease.grace_ns if group.exclusive else 0)

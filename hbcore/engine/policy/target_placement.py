@@ -21,7 +21,7 @@ from hbcore.engine.groups.blockers import (
 )
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import eligibility, health, replication
+from hbcore.engine.policy import eligibility, health, influence, replication
 from hbcore.engine.policy.constraints import NodeOptions, PlacementCache, assign_nodes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -218,11 +218,21 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
     drawbacks = {node: _list_drawbacks(state, group, node, assumed) for node in others}
     if may_stay and _is_less_healthy(state, group, holder, others, is_active=bool(location)):
         may_stay = False
-    if not may_stay:  # it takes the best that there is
+    if may_stay:
+        others = [node for node in others if not any(drawbacks[node])]
+    else:  # it takes the best that there is
         others = [node for node in others if drawbacks[node] == min(drawbacks.values())]
+    if others and (losses := influence.estimate_losses(state, group, location, assumed.cleared)):
+        least = min(losses[node] for node in others)
+        others = [node for node in others if losses[node] == least]
+        own = losses.get(holder, least)
+        if least < own:
+            may_stay = False
+        elif may_stay and least.total and not (least == own and state.is_move_pending(group)):
+            others = []  # only an operator moves it between nodes that are equally bad
+    if not may_stay:
         wanted = [node for node in list_wanted_nodes(state, group, "", assumed) if node in others]
         return NodeOptions(location, tuple(others), tuple(wanted))
-    others = [node for node in others if not any(drawbacks[node])]
     wanted = [
         node
         for node in list_wanted_nodes(state, group, holder, assumed)

@@ -73,6 +73,8 @@ _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
 _STRAY, _UNRESOLVED = 0x80, 0x100
 _HOLDERS_SILENT = 0x200
 _EPOCH_SHIFT = 10
+_FAULTY = 1 << 47  # rarely set, so as the highest bit it does not lengthen the usual varint
+_MAX_EPOCH = (_FAULTY - 1) >> _EPOCH_SHIFT
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
@@ -153,8 +155,8 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_BLOCKED * report.replicas_blocked
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
-    flags |= _HOLDERS_SILENT * report.holders_silent
-    return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
+    flags |= _HOLDERS_SILENT * report.holders_silent | _FAULTY * report.faulty
+    return clamp(report.epoch, _MAX_EPOCH) << _EPOCH_SHIFT | flags
 
 
 def pack_config_version(report: NodeReport) -> tuple[int, bytes]:
@@ -234,7 +236,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
     return GroupReport(
         group=group,
         ownership=OwnershipState(bits & _OWNERSHIP),
-        epoch=(packed_epoch & U48) >> _EPOCH_SHIFT,
+        epoch=(packed_epoch >> _EPOCH_SHIFT) & _MAX_EPOCH,
         digest=digest,
         failed=bool(bits & _FAILED),
         state=GroupRunState.STARTING if state == _STAYS_UP else GroupRunState(state),
@@ -253,6 +255,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         stray=bool(packed_epoch & _STRAY),
         unresolved=bool(packed_epoch & _UNRESOLVED),
         holders_silent=bool(packed_epoch & _HOLDERS_SILENT),
+        faulty=bool(packed_epoch & _FAULTY),
     )
 
 

@@ -150,6 +150,7 @@ MESSAGES: dict[str, str] = {
     "cause-disk-locked": "no write access to the shared disk",
     "cause-waits-for-group": "waiting for another group",
     "cause-follows-group": "colocated with another group",
+    "cause-dependent-cannot-run": "a colocated group cannot run on the same node",
     "cause-keeps-apart": "kept apart from another group",
     "cause-isolated-here": "ping node unreachable",
     "cause-host-unseen": "interfaces and scripts not checked yet",
@@ -205,6 +206,9 @@ MESSAGES: dict[str, str] = {
     "if that node is down",
     "why-waits-for-group": "waiting for {starts_after} to start",
     "why-follows-group": "colocated with {runs_with}",
+    "why-dependent-cannot-run": "avoids a node on which a colocated group ({dependents}) has failed or cannot run. "
+    "Repair that group and clean it up, or stop it",
+    "why-dependent-waits": "is about to move, because a colocated group ({dependents}) cannot run on {node}",
     "why-keeps-apart": "must not share a node with {never_with} (anti-colocation), and another node can run it",
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",

@@ -231,7 +231,7 @@ class SimDaemon:
     def _find_host_problem(self, group: GroupDef) -> str:
         if any(agent.is_missing for (name, _), agent in self.machine.agents.items() if name == group.name):
             return SCRIPT_MISSING
-        return EDITED_HERE if group.name in self.machine.held_groups else ""
+        return EDITED_HERE if group.name in self.machine.held_groups else self.machine.host_problems.get(group.name, "")
 
     def _read_interfaces(self) -> InterfacesRead:
         machine = self.machine

@@ -97,6 +97,7 @@ class SimMachine:
         self.daemon: SimDaemon | None = None
         self.crash_point: CrashPoint | None = None
         self.held_groups: tuple[str, ...] = ()
+        self.host_problems: dict[str, str] = {}  # `GroupEnvironment.problem` by group name
         self.before_start: Callable[[], None] | None = None
         self.leaving = False
         self.hook_duration_ns = 20 * MS

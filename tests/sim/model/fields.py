@@ -233,6 +233,7 @@ FIELDS: dict[type, FieldSpec] = {
             "conflict": AddressConflict,
             "stray_address": bool,
             "slow_stop_ns": int,
+            "fault_since_ns": int,
             "needs_reset": bool,
             "idle_until_ns": int,
             "takeover_delayed": bool,

@@ -61,12 +61,13 @@ def largest_heartbeat() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
-        2**38 - 1,
+        2**37 - 1,
         2**32 - 1,
         True,
         GroupRunState.UNKNOWN,
         True,
         Connectivity.SUSPENDED,
+        faulty=True,
     )
     interface = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
     n = 2**63 - 1

@@ -1,9 +1,9 @@
 """Generated cases in which the simulated cluster must do exactly what its previews say.
 
 A case is a cluster with constraints, mixed failback policies and fence devices for some nodes. Random commands are
-previewed on a random node, and then executed. Some are undone, through any node. At the end, the loss of a node
-is forecast, and then caused. There is no other fault. Locations and starts are read from the simulated kernels, not
-from an engine.
+previewed on a random node, and then executed. Some are undone, through any node. A colocated group may then
+fail on its node, and must run again if another is available. At the end, the loss of a node is forecast, and then
+caused. There is no other fault. Locations and starts are read from the simulated kernels, not from an engine.
 
 `python -m tests.tools.placement` runs many cases, or prints one.
 """
@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS
 from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, GroupDef, Resource
@@ -29,6 +30,7 @@ from tests.support.sim.configs import build_cluster, with_watchdog
 
 COMMANDS_PER_CASE = 4
 UNDO_CHANCE = 0.4  # after each command, and again for the one before it
+FAILURE_CHANCE = 0.7  # that a colocated group fails
 POLL_S = 0.02  # shorter than any start, so that no stay on a node is missed
 QUIET_S = 2.0  # longer than the wait before an automatic move
 FENCING_S = 8.0  # longer than the grace period and the fencing that follows it
@@ -196,6 +198,31 @@ class PlacementCase:
         }
         return self.locate(), sorted(overrides)
 
+    def fail_dependent(self) -> None:
+        """Make a colocated group fail on its node, if another is online. Every running group must run again (L1)."""
+        before = self.locate()
+        state = get_engine(self.world.machines[0]).state
+        running = [group for group in self.config.groups if before[group.name]]
+        dependents = [group for group in running if group.runs_with]
+        online = [node for node in self.config.resource_nodes if not state.is_standby(node)]
+        if not dependents or len(online) < 2 or not all(self._has_prerequisites(group.name) for group in running):
+            return
+        group = self.rng.choice(dependents)
+        machine = self.world.machines[self.config.nodes.index(before[group.name])]
+        service = (group.name, group.resources[-1].name)
+        behavior = machine.agents[service]
+        machine.agents[service] = replace(behavior, failing=frozenset({"start"}))
+        machine.run_command("group-restart", "", group.name)
+        starts = self.settle()
+        starts += self.settle(FAILURE_BACKOFF_NS / SECOND + QUIET_S)  # a forecast assumes that no backoff ends
+        machine.agents[service] = behavior
+        after = self.locate()
+        self.history.append(f"{group.name} fails on {machine.name}: {after}")
+        self.counts["dependent-failed"] += 1
+        if after[group.name] == machine.name or not all(after[other.name] for other in running):
+            self.problems.append(f"the failure of {group.name} on {machine.name} has left {after}")
+        self.problems += [f"{name} started {count} times" for name, count in starts.items() if count > 1]
+
     def lose_node(self, lost: SimMachine) -> CommandPlan:
         """Forecast the loss of a node on any node, cut its power, and compare the outcome."""
         machine = self.rng.choice(self.world.machines)
@@ -256,6 +283,8 @@ def run_case(seed: int) -> PlacementCase:
         executed += 1
         while not case.problems and undo_rng.chance(UNDO_CHANCE):
             case.undo()
+    if not case.problems and RandomStream(seed, "dependent").chance(FAILURE_CHANCE):
+        case.fail_dependent()
     if not case.problems:
         case.lose_node(case.rng.choice(case.world.machines))
     return case

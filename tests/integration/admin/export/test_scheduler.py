@@ -25,6 +25,7 @@ from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
 from hbcore.pacemaker.tools import parse_xml
+from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
@@ -250,6 +251,32 @@ def test_corosync_accepts_the_configuration(name: str, tmp_path: Path) -> None:
     conf = files["corosync.conf"].text.replace("totem {", f"totem {{\nkeyfile: {tmp_path}/authkey")
     (tmp_path / "corosync.conf").write_text(conf.replace("name: node1", f"name: {os.uname().nodename}"))
     run_tool("corosync", "-t", "-c", tmp_path / "corosync.conf")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "failing"), [(2, ["node1"]), (3, ["node1"]), (3, ["node2"]), (3, ["node1", "node2"])]
+)
+@pytest.mark.parametrize("failback", ["auto", "manual"])
+def test_failed_dependent_moves_its_primary_alike(
+    nodes: int, failing: list[str], failback: str, tmp_path: Path
+) -> None:
+    yaml = fenced(nodes, f"{A}: {{failback: {failback}}}, {B}: {{runs_with: {A}}}, {C}: {{runs_with: {A}}}")
+    config_dir = write_cluster(tmp_path, f"{SAME_NODE}\nnode1 {C}/24", yaml, nodes=nodes)
+    config = load_config(config_dir).config
+    assert config is not None
+    result = export(config_dir)
+    scheduler = Scheduler(result, tmp_path)
+    world = SimWorld(replace(config, timing=PROFILES["wan"]), MajorityChecker())
+    for machine in world.machines:
+        if machine.name in failing:
+            machine.agents[B, "mysql"] = AgentBehavior(failing=frozenset({"start"}))
+            scheduler.set_attribute(machine.name, f"fail-count-{result.resource_ids[B, 'mysql']}#start_0", "INFINITY")
+        machine.boot()
+    world.run(2 * SETTLE_S)
+    assert len(scheduler.placement) == len(config.groups)
+    assert scheduler.placement == {
+        name: world.machines[index].name for name in (A, B, C) for index in world.active_nodes(name)
+    }
 
 
 def test_group_leaves_a_disconnected_node_unless_all_are(tmp_path: Path) -> None:

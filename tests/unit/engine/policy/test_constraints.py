@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from hbcore.engine.policy.constraints import NodeOptions, assign_nodes
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig, GroupDef
+from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import MajoritySim
-from tests.support.sim.configs import build_cluster
+from tests.support.sim.configs import build_cluster, with_constraint
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])
 WEB, DB = "httpd1", "httpd0"  # they prefer node2 and node1, respectively
@@ -48,6 +49,15 @@ def test_together_group_follows_failover_and_failback(nodes: int) -> None:
     sim.node(1).boot()
     sim.run(10)
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node1"])
+
+
+def test_chain_of_colocated_groups_moves_for_its_last_member() -> None:
+    sim = MajoritySim(with_constraint(build_cluster(2, 3), "runs_with"))
+    last = sim.world.config.groups[-1]
+    sim.node(1).agents[last.name, last.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
+    assert sim.node(1).run_command("group-restart", "", last.name) == ""
+    sim.run(4)
+    assert [sim.owners(group.name) for group in sim.world.config.groups] == [["node2"]] * 3
 
 
 @SIZES

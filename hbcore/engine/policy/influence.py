@@ -1,0 +1,126 @@
+"""How the groups that run with a primary affect the choice of its node (docs/decisions/0054).
+
+As with Pacemaker's colocation option `influence`, a primary avoids the nodes on which a dependent cannot run, unless no
+node is better. Only failures and faults count. A dependent that is merely not ready, as during a probe, a move or the
+rollout of an edit, never moves its primary. Nothing here changes any state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import NamedTuple
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import health
+from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import GroupRunState, OwnershipState
+
+
+class DependentLoss(NamedTuple):
+    """The numbers of dependents that would not run on a node. Less is better."""
+
+    total: int
+    faulty: int  # those that cannot even retry there
+
+
+def list_dependents(state: EngineState, group: Group) -> list[Group]:
+    """Return the groups that run with this one, directly or not, unless an operator has stopped them."""
+    found: dict[str, Group] = {}
+    pending = [group.name]
+    while pending:
+        for name in state.constraint_index.dependents.get(pending.pop(), ()):
+            dependent = state.groups[name]
+            if name in found or not state.is_enabled(name):
+                continue
+            found[name] = dependent
+            pending.append(name)
+    return list(found.values())
+
+
+def estimate_losses(
+    state: EngineState, group: Group, location: str, cleared: Container[str] = ()
+) -> dict[str, DependentLoss]:
+    """Return what each node would cost the dependents of a primary; empty if they have no influence.
+
+    Args:
+        state: The engine's state.
+        group: The primary.
+        location: The node on which it is active, or "". There, and on the target of an operator's move, a failure
+            counts only during its backoff, so that the dependent gets its retry.
+        cleared: The groups whose failures are assumed to be cleared.
+    """
+    if group.definition.runs_with or group.definition.follows_leader:
+        return {}
+    dependents = list_dependents(state, group)
+    if not dependents:
+        return {}
+    requested = state.pinned_node(group.name) if state.is_move_pending(group) else ""
+    if any(state.maintenance_of(other.name) or state.blocked_nodes(other) for other in dependents):
+        # That group cannot follow, so any automatic move would leave it behind.
+        allowed = (location, requested) if location else group.definition.prefer
+        return {node: DependentLoss(0 if node in allowed else 1, 0) for node in group.definition.prefer}
+    losses = {}
+    for node in group.definition.prefer:
+        may_retry = node in (location, requested)
+        faulty = {other.name for other in dependents if _is_faulty(state, other, node)}
+        failed = {
+            other.name
+            for other in dependents
+            if other.name not in cleared and _has_failed(state, other, node, may_retry=may_retry)
+        }
+        losses[node] = DependentLoss(len(faulty | failed), len(faulty))
+    return losses
+
+
+def is_avoided(state: EngineState, group: Group, node: str, location: str) -> bool:
+    """True if a dependent cannot run on `node`. The arguments are as for `estimate_losses`."""
+    loss = estimate_losses(state, group, location).get(node)
+    return loss is not None and loss.total > 0
+
+
+def is_report_pending(state: EngineState, group: Group, node: str) -> bool:
+    """True while a dependent is probed, claimed or frozen on the peer `node`, which then omits an earlier failure."""
+    reports = (state.peers[node].group_report(dependent.wire_id) for dependent in list_dependents(state, group))
+    return any(
+        report is None
+        or report.frozen
+        or report.state is GroupRunState.UNKNOWN
+        or report.ownership is OwnershipState.CLAIMS
+        for report in reports
+    )
+
+
+def has_failed_dependent(state: EngineState, group: Group) -> bool:
+    """True if a dependent has failed on this node, and has stopped."""
+    return any(other.lifecycle.failed and other.phase is GroupPhase.IDLE for other in list_dependents(state, group))
+
+
+def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if, for the grace period, a dependent has had a fault here while the peer `node` was ready for it.
+
+    A fault that all nodes share, such as a rebooting switch, reaches them at different times, and so does its repair.
+    """
+    for other in list_dependents(state, group):
+        ready_ns = state.peers[node].group_history(other.wire_id).eligible_since_ns
+        if not other.fault_since_ns or not ready_ns or health.is_settling(state, other, now_ns):
+            continue
+        if now_ns - max(other.fault_since_ns, ready_ns) >= state.lease.grace_ns:
+            return True
+    return False
+
+
+def _is_faulty(state: EngineState, group: Group, node: str) -> bool:
+    if node == state.node_name:
+        return bool(group.fault_since_ns)
+    report = state.peers[node].group_report(group.wire_id)
+    return report is not None and report.faulty
+
+
+def _has_failed(state: EngineState, group: Group, node: str, *, may_retry: bool) -> bool:
+    if not may_retry and state.has_failed_earlier(node, group):
+        return True
+    if node == state.node_name:
+        return group.lifecycle.failed
+    report = state.peers[node].group_report(group.wire_id)
+    return report is not None and report.refuses_start

@@ -1,0 +1,178 @@
+"""A primary moves for a colocated group that cannot run on its node, and only if that can help."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.config import SECOND, GroupDef, Resource, ResourcePolicy
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.sim.configs import build_cluster
+from tests.support.sim.placement_cases import get_engine
+
+DB, APP = "httpd0", "httpd1"
+FAILURE_TIMEOUT_S = 40
+FAILS_TO_START = AgentBehavior(failing=frozenset({"start"}))
+KEEPS_DYING = AgentBehavior(lifetime_ns=3 * SECOND)
+every_failure = pytest.mark.parametrize("behavior", [FAILS_TO_START, KEEPS_DYING], ids=["start", "monitor"])
+
+
+class ColocatedGroups:
+    """Two exclusive groups that run on node1, and fail back to it. APP runs with DB."""
+
+    def __init__(self, nodes: int, witnesses: int) -> None:
+        config = build_cluster(nodes, 2, witnesses)
+        policy = ResourcePolicy(restarts=1, monitor_ns=SECOND, failure_timeout_ns=FAILURE_TIMEOUT_S * SECOND)
+        groups = []
+        for group in config.groups:
+            resources = (group.resources[0], Resource(group.name, "script", group.name, policy=policy))
+            runs_with = (DB,) if group.name == APP else ()
+            groups.append(GroupDef(group.name, group.prefer, resources, True, failback=True, runs_with=runs_with))
+        self.servers = config.resource_nodes
+        self.checker = MajorityChecker()
+        self.world = SimWorld(replace(config, groups=tuple(groups), timing=PROFILES["wan"]), self.checker)
+        self.nodes = {machine.name: machine for machine in self.world.machines}
+        self.visited: list[str] = []  # the node of each start of DB
+        for machine in self.world.machines:
+            machine.boot()
+        assert self.run(15) == ("node1", "node1")
+
+    def locate(self, group: str) -> str:
+        return "+".join(name for name, machine in self.nodes.items() if (group, group) in machine.kernel.services)
+
+    def run(self, seconds: float) -> tuple[str, str]:
+        """Advance the simulation, and return the nodes of DB and APP."""
+        for _ in range(round(seconds * 100)):
+            before = self.locate(DB)
+            self.world.run(0.01)
+            if self.locate(DB) not in ("", before):
+                self.visited.append(self.locate(DB))
+        assert self.checker.violations == []
+        return self.locate(DB), self.locate(APP)
+
+    def set_behavior(self, behavior: AgentBehavior, *nodes: str) -> None:
+        """Change the agent of APP on the nodes, and kill its service there."""
+        for node in nodes:
+            self.nodes[node].agents[APP, APP] = behavior
+            self.nodes[node].kernel.services.discard((APP, APP))
+
+    def set_problem(self, node: str, problem: str) -> None:
+        self.nodes[node].host_problems[APP] = problem
+        daemon = self.nodes[node].daemon
+        assert daemon is not None
+        daemon.inspect_host()
+
+    def command(self, verb: str, group: str, node: str = "") -> None:
+        assert self.nodes["node2"].run_command(verb, node, group) == ""
+
+    def plan(self, command: Command) -> CommandPlan:
+        """Return the plan, on whose outcome all servers must agree."""
+        plans = [get_engine(self.nodes[node]).plan(self.nodes[node].now, command) for node in self.servers]
+        assert len({(plan.refused, frozenset(plan.expected)) for plan in plans}) == 1
+        return plans[0]
+
+
+@pytest.fixture(
+    params=[(2, 0), pytest.param((3, 1), marks=pytest.mark.slow), pytest.param((3, 0), marks=pytest.mark.slow)],
+    ids=["pair", "witness", "three"],
+)
+def sim(request: pytest.FixtureRequest) -> ColocatedGroups:
+    return ColocatedGroups(*request.param)
+
+
+@every_failure
+def test_primary_avoids_the_node_until_the_failure_expires(sim: ColocatedGroups, behavior: AgentBehavior) -> None:
+    sim.set_behavior(behavior, "node1")
+    assert sim.run(FAILURE_TIMEOUT_S - 5) == ("node2", "node2")
+    sim.set_behavior(AgentBehavior(), "node1")
+    assert sim.run(30) == ("node1", "node1")
+    assert sim.visited == ["node1", "node2", "node1"]
+
+
+@every_failure
+def test_dependent_that_fails_everywhere_tries_each_node_once(sim: ColocatedGroups, behavior: AgentBehavior) -> None:
+    sim.set_behavior(behavior, *sim.servers)
+    sim.run(FAILURE_TIMEOUT_S)
+    sim.nodes["node1"].power_off()
+    sim.nodes["node1"].boot()
+    assert sim.run(2 * FAILURE_TIMEOUT_S)[0] == sim.servers[-1]
+    assert sim.visited == list(sim.servers)
+    sim.set_behavior(AgentBehavior(), "node1")
+    sim.command("cleanup", APP)
+    assert sim.run(25) == ("node1", "node1")
+
+
+def test_pinned_primary_moves_and_returns_after_a_cleanup(sim: ColocatedGroups) -> None:
+    sim.command("group-move", DB, "node2")
+    sim.run(15)
+    sim.set_behavior(FAILS_TO_START, "node2")
+    assert sim.run(20) == ("node1", "node1")
+    sim.set_behavior(AgentBehavior(), "node2")
+    assert sim.plan(Command(CommandVerb.CLEANUP, group=APP)).expected == ((DB, "node2"), (APP, "node2"))
+    sim.command("cleanup", APP)
+    assert sim.run(10) == ("node2", "node2")
+
+
+def test_operator_moves_the_primary_back_once_the_backoff_has_ended(sim: ColocatedGroups) -> None:
+    sim.set_behavior(FAILS_TO_START, "node1")
+    sim.run(8)
+    assert dict(sim.plan(Command(CommandVerb.MOVE, "node1", DB)).refused_args)["reason"] == "dependent-cannot-run"
+    sim.set_behavior(AgentBehavior(), "node1")
+    sim.run(10)
+    sim.command("group-move", DB, "node1")
+    assert sim.run(10) == ("node1", "node1")
+    assert sim.visited == ["node1", "node2", "node1"]
+
+
+def test_stopped_dependent_moves_its_primary_only_when_it_is_started(sim: ColocatedGroups) -> None:
+    sim.command("group-stop", APP)
+    sim.set_problem("node1", "script-missing-here")
+    assert sim.run(20) == ("node1", "")
+    assert dict(sim.plan(Command(CommandVerb.START, group=APP)).expected) == {DB: "node2", APP: "node2"}
+    sim.command("group-start", APP)
+    assert sim.run(30) == ("node2", "node2")
+    assert sim.visited == ["node1", "node2"]
+
+
+def test_fault_moves_the_primary_only_after_the_grace_period(sim: ColocatedGroups) -> None:
+    sim.set_problem("node1", "sbd-stopped")
+    sim.run(3)
+    sim.set_problem("node1", "script-missing-here")  # it does not affect a running group
+    sim.run(20)
+    assert sim.visited == ["node1"]
+    sim.set_problem("node1", "sbd-stopped")
+    assert sim.run(30) == ("node2", "node2")
+    assert sim.visited == ["node1", "node2"]
+
+
+@pytest.mark.parametrize("group", [DB, APP])
+def test_nothing_moves_during_maintenance(sim: ColocatedGroups, group: str) -> None:
+    sim.command("maintenance-on", group)
+    sim.run(5)
+    sim.set_behavior(FAILS_TO_START, "node1")
+    sim.set_problem("node1", "script-missing-here")
+    assert sim.run(25) == ("node1", "")
+    sim.command("maintenance-off", group)
+    assert sim.run(25) == ("node2", "node2")
+
+
+def test_maintenance_of_the_dependent_causes_no_failback(sim: ColocatedGroups) -> None:
+    sim.set_behavior(FAILS_TO_START, "node1")
+    sim.run(20)
+    sim.command("maintenance-on", APP)
+    assert sim.run(15) == ("node2", "node2")
+    assert sim.visited == ["node1", "node2"]
+
+
+def test_failover_skips_a_node_that_cannot_run_the_dependent() -> None:
+    sim = ColocatedGroups(3, 0)
+    sim.set_problem("node2", "script-missing-here")
+    sim.run(2)
+    assert dict(sim.plan(Command(CommandVerb.STANDBY, "node1")).expected) == {DB: "node3", APP: "node3"}
+    sim.command("standby", "", "node1")
+    assert sim.run(15) == ("node3", "node3")
+    assert sim.visited == ["node1", "node3"]
