@@ -181,6 +181,8 @@ class Engine:
         self._shutdown_emitted = False
         for group in self.state.groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
+            if not config.uses_majority:  # a pair would keep its last vote forever, wherever the group moves
+                group.election.withdraw()
         for peer in peers.values():
             self.state.overrides.receive(peer.report.overrides, self.state.unix_s(now_ns))
         self._logged_peer_states = {name: _infer_logged_state(self.state, name, snapshot) for name in peers}

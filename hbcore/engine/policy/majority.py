@@ -470,7 +470,23 @@ def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
             # A majority elected that peer after this node was wrongly confirmed off.
             if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch and not report.stray:
                 return Yield(node)
+    if _may_peer_presume_stop(state, group, now_ns):
+        return Lose(OwnershipLoss.ISOLATED)
     return Keep(_is_ownership_verified(state, group, now_ns))
+
+
+def _may_peer_presume_stop(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this is one of two nodes, cannot be fenced, and has been isolated for as long as two-node mode allows.
+
+    The peer may be in that mode, in which it takes an exclusive group over after a timeout (docs/decisions/0022).
+    """
+    if len(state.config.nodes) > 2 or not group.exclusive or state.quorum_forced:
+        return False
+    check = state.connectivity.get(group.environment.ping_target)
+    if check is None or state.node_name in state.config.fenceable_nodes:
+        return False
+    isolated_ns = min(state.peer.not_two_way_ns(now_ns), now_ns - check.silent_since_ns)
+    return isolated_ns >= state.lease.lease_ns + state.lease.grace_ns
 
 
 def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -17,8 +17,8 @@ from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
 from hbcore.model.effects import StoredState
 from tests.sim.scenarios.membership_scenario import with_nodes
-from tests.support.engine.majority import MajoritySim
-from tests.support.sim.configs import build_cluster
+from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
 
 FULL_CLUSTER = build_cluster(5, 2, witnesses=1)
 ALL_NODES = FULL_CLUSTER.nodes
@@ -27,8 +27,8 @@ ALL_NODES = FULL_CLUSTER.nodes
 class ReconfigurableSim(MajoritySim):
     """A simulated cluster in which the machines that are not in the node list yet are powered off."""
 
-    def __init__(self, config: ClusterConfig, seconds: float = 3) -> None:
-        super().__init__(FULL_CLUSTER)
+    def __init__(self, config: ClusterConfig, seconds: float = 3, *, machines: ClusterConfig = FULL_CLUSTER) -> None:
+        super().__init__(machines)
         for machine in self.world.machines:
             machine.power_off()
             machine.kernel = type(machine.kernel)()
@@ -82,6 +82,43 @@ def test_partitioned_pair_in_majority_mode_runs_nothing() -> None:
     sim.partition(1)
     sim.run(2)
     assert (sim.owners("httpd0"), sim.owners("httpd1")) == ([], [])
+
+
+DATABASE = with_ping_node(database_config())
+VOTING_PAIR = with_nodes(DATABASE, ALL_NODES[:2], majority=True)
+
+
+@pytest.mark.parametrize("fault", ["down", "silent"])
+def test_isolated_owner_stops_before_a_peer_in_two_node_mode_takes_over(fault: str) -> None:
+    sim = MajoritySim(VOTING_PAIR)
+    sim.world.network.interface_faults[0, DEVICE] = fault
+    assert sim.node(2).hot_restart(replace(VOTING_PAIR, majority=False)) == ""
+    run_exclusively(sim, 4)
+    assert nodes_running(sim) == ["node1"]
+    run_exclusively(sim, 20)
+    assert nodes_running(sim) == ["node2"]
+
+
+@pytest.mark.parametrize("lost", ["peer", "ping node"])
+def test_owner_in_a_voting_pair_keeps_its_database_unless_it_is_isolated(lost: str) -> None:
+    sim = MajoritySim(VOTING_PAIR)
+    if lost == "peer":
+        sim.node(2).power_off()
+    else:
+        sim.world.network.ping_down = True
+    sim.run(10)
+    assert nodes_running(sim) == ["node1"]
+
+
+def test_vote_from_majority_mode_does_not_block_a_pair_that_replaces_that_node() -> None:
+    sim = ReconfigurableSim(VOTING_PAIR, machines=DATABASE)
+    assert sim.change(replace(VOTING_PAIR, majority=False), VOTING_PAIR.nodes) == ["", ""]
+    sim.node(1).request_shutdown()
+    sim.run(3)
+    assert sim.change(with_nodes(DATABASE, ALL_NODES[1:3]), ["node2"]) == [""]
+    sim.node(2).kernel.services.clear()
+    sim.run(15)
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_partly_applied_node_list_does_not_create_a_second_owner() -> None:
