@@ -119,11 +119,16 @@ class HandoverCoordinator:
         """Return why this node may not switch to the new node list, or None if it may.
 
         Once the check has passed, it is not repeated: this node ignores the heartbeats of peers that have switched
-        since.
+        since. However, one of a pair never begins to vote without its peer, because it would have no quorum.
         """
+        state = self._engine.state
+        if request.voters.uses_majority and not state.uses_majority:
+            peer = state.peer
+            if peer.left or peer.not_two_way_ns(now_ns) >= peer.grace_ns or peer.fenced:
+                return _make_refusal("reload-node-unreachable", peer.name)
         if self.ready_digest == request.digest:
             return None
-        code, subject = check_membership_change(self._engine.state, request.voters, request.digest, now_ns)
+        code, subject = check_membership_change(state, request.voters, request.digest, now_ns)
         if code:
             return _make_refusal(code, subject)
         self.ready_digest = request.digest

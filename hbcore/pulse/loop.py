@@ -381,7 +381,11 @@ class PulseLoop:
         if self._shutdown_ns:  # the successor would not know of the request
             self._abort_hot_restart(restart)
         elif self._core.poll_handover(now, with_peers=changes_nodes):
-            self._hand_over(restart)
+            peers = self._core.peers.values()
+            if changes_nodes and self._core.handover.would_strand_peer(peers, restart.ready.digest, now):
+                self._abort_hot_restart(restart)  # the next daemon requests it again
+            else:
+                self._hand_over(restart)
 
     def _hand_over(self, restart: HotRestart) -> None:
         """Complete a hot restart by sending the state to the new hbcored and exiting. Keep running if that fails.

@@ -287,8 +287,8 @@ class Changeset(Struct, frozen=True):
             try:
                 write.result()
             except NodeWentDownError:
-                if self.node_change is not None:
-                    raise  # a change of the node list requires all remaining nodes to be up
+                if self.node_change is not None and not committed:
+                    raise  # a change of the node list begins only while all remaining nodes are up
             except ControlError as error:
                 if committed:
                     code = "review-partly-written"

@@ -104,6 +104,9 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         version = _execute_steps(context, change, on_progress)
         messages = list(_describe_result(context, nodes, change.edit))
+        if change.cluster:
+            lost = _query_offline_nodes().intersection(change.cluster.peers)
+            messages += [make_message("node-lost-during-change", node=node) for node in sorted(lost)]
         return ApplyResult(changed=True, version=version, messages=messages, details={"joined": False})
 
     return ChangePlan(preview, apply)
@@ -318,22 +321,21 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
             if step.rollout is not None:
                 _wait_until_settled(step.rollout, config_dir)
         except ControlError as error:
-            if index == 0 or not step_edit.add:
+            # Once the new list is committed, a node may have loaded it, and could not return to two-node mode.
+            if not version or not change.edit.add or change.edit.add in _list_nodes(context.read_files()):
                 raise
-            _roll_back(context, change.steps[0][0], change.edit)
+            _roll_back(context, change.steps[0][0])
             raise ControlError("node-change-rolled-back", reason=error) from None
     return version
 
 
-def _roll_back(context: AdminContext, majority_texts: FileContents, edit: NodeEdit) -> None:
+def _roll_back(context: AdminContext, majority_texts: FileContents) -> None:
     """Return to two-node mode after a failed attempt to add a third node."""
     _sleep_deadtime(context.config_dir)  # so that a lost node is declared down
     yaml = node_edit.set_majority(decode_file(majority_texts, "hbcore.yaml"), enabled=False)
     before = {**majority_texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
-    targets = tuple(link.split()[-1] for link in edit.ucast)
-    revert = NodeEdit("", edit.add, (), targets)
     step = changeset.prepare(
-        context.config_dir, context.store, context.read_files(), before, node_change=revert, needs_quorum=False
+        context.config_dir, context.store, context.read_files(), before, node_change=NodeEdit(), needs_quorum=False
     )
     step.await_loaded(step.write(context.command, context.reason, context.user))
 
@@ -342,11 +344,13 @@ def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
     """After a change of the node list, wait until all running peers have reconnected, then for one more deadtime.
 
     Raises:
-        ControlError: A peer did not reconnect within `SETTLE_TIMEOUT_S`.
+        ControlError: A peer that is up did not reconnect within `SETTLE_TIMEOUT_S`.
     """
     deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while missing := set(cluster.peers) - _query_connected_nodes():
         if time.monotonic() > deadline:
+            if missing <= _query_offline_nodes():  # quorum may now depend on the next step, or on the new node
+                break
             raise ControlError("node-list-not-loaded", nodes=", ".join(sorted(missing)))
         time.sleep(POLL_INTERVAL_S)
     _sleep_deadtime(config_dir)
@@ -362,6 +366,13 @@ def _query_connected_nodes() -> set[str]:
     """Return the nodes with which this node exchanges heartbeats in both directions."""
     try:
         return {node.name for node in local_daemon.get_status().nodes if node.contact == "two-way"}
+    except ControlError:  # the daemon is reloading its configuration
+        return set()
+
+
+def _query_offline_nodes() -> set[str]:
+    try:
+        return {node.name for node in local_daemon.get_status().nodes if node.state == "offline"}
     except ControlError:  # the daemon is reloading its configuration
         return set()
 

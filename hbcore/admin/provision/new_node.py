@@ -152,6 +152,8 @@ def _verify(
     if not host.survey.has_systemd and not host.survey.daemon_running:
         return ProvisionOutcome(False, messages, [make_message("node-start", node=host.node), *missing])
     on_progress(make_message("node-waiting", node=host.node))
-    plan.await_status(member, lambda status: plan.list_absent(status, [host.node]), timeout_s)
+    status = plan.await_status(member, lambda status: plan.list_absent(status, [host.node]), timeout_s)
+    offline = [node.name for node in status.nodes if node.state == "offline"]
+    missing += [make_message("node-lost-during-change", node=node) for node in offline]
     missing += plan.collect_node_problems(member, [host.node])
     return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing)

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from hbcore.engine.pulse.peer_session import PeerSession
 from hbcore.model.config import MS, NEVER, SECOND, Timing
+from hbcore.model.heartbeat import NodeReport
 
 RATE_FACTOR = 5
 LEAD_NS = 100 * MS  # time to renew the leases, and to reach a peer that has missed the first announcement
@@ -45,10 +46,18 @@ class HandoverSchedule(Struct):
 
     def poll(self, peers: Iterable[PeerSession], now_ns: int) -> bool:
         """Begin or continue to wait for those of `peers` that are live. Return True when it is time to hand over."""
-        live = (peer for peer in peers if not peer.left and now_ns - peer.last_heard_ns < self.timing.deadtime_ns)
-        are_ready = all(peer.report is None or peer.report.is_handing_over for peer in live)
+        are_ready = not self._list_awaited(peers, now_ns)
         self.due_ns = min(self.due_ns, now_ns + (LEAD_NS if are_ready else MAX_WAIT_NS))
         return now_ns >= self.due_ns
+
+    def would_strand_peer(self, peers: Iterable[PeerSession], digest: int, now_ns: int) -> bool:
+        """True if a live peer could not follow, because it no longer announces the new configuration's `digest`."""
+        return any(report.config_digest != digest for report in self._list_awaited(peers, now_ns))
+
+    def _list_awaited(self, peers: Iterable[PeerSession], now_ns: int) -> list[NodeReport]:
+        """Return the reports of the live peers whose daemons have not exited."""
+        live = (peer for peer in peers if not peer.left and now_ns - peer.last_heard_ns < self.timing.deadtime_ns)
+        return [peer.report for peer in live if peer.report is not None and not peer.report.is_handing_over]
 
     def cancel(self) -> None:
         self.due_ns = NEVER

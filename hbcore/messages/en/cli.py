@@ -95,6 +95,8 @@ MESSAGES: dict[str, str] = {
     "node-name": "{text}",
     "node-list-mismatch": "the node list in ha.cf ({nodes}) differs from the running cluster's ({running}) by more "
     "than one change. Restore the running list in ha.cf and try again",
+    "node-lost-during-change": "{node} is down, and may still have the old node list. If it does "
+    "not rejoin, run `hbctl config copy {node}` and restart hbcored on it",
     "node-change-rolled-back": "the change to the node list was rolled back: {reason}",
     "node-no-daemon": "hbcored is not running on this node, so the state of the other nodes is unknown. Run this on a "
     "node where it is running, or use --local to change only the local configuration",

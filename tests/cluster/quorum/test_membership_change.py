@@ -134,3 +134,22 @@ def test_node_list_that_only_one_node_has_committed_is_completed_by_the_daemons(
     wait_members(c, *NODES[:3])
     c.hbctl("node1", "node", "add", "node4", "--no-copy", "--local", "--yes")
     until(lambda: all(len(c.status(node)["nodes"]) == 4 for node in NODES[:3]), 120)
+
+
+@pytest.mark.slow
+def test_node_add_continues_when_a_node_dies_after_the_first_commit(c: Cluster) -> None:
+    """The two survivors have loaded a list of four, so they need the new node for quorum."""
+    write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
+    c.start(*NODES[:3])
+    c.wait_served(by="node1")
+    wait_members(c, *NODES[:3])
+    with ThreadPoolExecutor(1) as pool:
+        adding = pool.submit(c.hbctl, "node2", "node", "add", "node4", "--no-copy", "--yes", "--json")
+        until(lambda: "node4" in (c.directory("node1", "config") / "ha.cf").read_text(), 60, interval=0.002)
+        c.power_off("node3")
+        result = adding.result()
+    assert result.code == 0 and "node-lost-during-change" in result.out, result
+    copy_config(c, "node1", "node4")
+    c.start("node4")
+    wait_members(c, "node1", "node2", "node4")
+    c.wait_served(by="node1")

@@ -23,9 +23,9 @@ NO_GROUPS = replace(ALL_GROUPS, groups=(), successor_pid=8)
 class OldDaemon:
     """The parts of the outgoing daemon that answer a handover request. Its group's resources are running."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, *, majority: bool = False) -> None:
         self.notes: list[LogEvent] = []
-        self.engine = Engine(two_node_config(), NAMES[0], StoredState(), 0)
+        self.engine = Engine(replace(two_node_config(), majority=majority), NAMES[0], StoredState(), 0)
         for resource in self.engine.state.groups["web"].lifecycle.resources:
             resource.state = ResourcePhase.STARTED
         self.hand_over = HandoverCoordinator(self.engine, folder, self.notes.append)
@@ -58,11 +58,11 @@ def test_requeued_request_does_not_replace_a_newer_one(old: OldDaemon) -> None:
 def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDaemon) -> None:
     state, new_config = old.engine.state, replace(two_node_config(), majority=True)
     request = HandoverRequest(new_config.groups, 9, new_config.voters, new_config.digest())
-    state.peer.heard_ns = now = 9 * SECOND
+    state.peer.heard_ns = state.peer.two_way_ns = now = 9 * SECOND
     state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)
     old.hand_over.request = request
     assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, new_config.digest())
-    state.peer.heard_ns = late = now + PEER_READY_TIMEOUT_NS + 1
+    state.peer.heard_ns = state.peer.two_way_ns = late = now + PEER_READY_TIMEOUT_NS + 1
     due = old.hand_over.take_due(late)
     assert due is not None and due[1] is not None and due[1].code == "reload-timeout"
     assert old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
@@ -76,8 +76,8 @@ def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDa
 def await_peer(old: OldDaemon, now: int) -> HandoverRequest:
     """Request a change of the voters, for which only this node is ready."""
     state = old.engine.state
-    new_config = replace(two_node_config(), majority=True)
-    state.peer.heard_ns = now
+    new_config = replace(two_node_config(), majority=not state.uses_majority)
+    state.peer.heard_ns = state.peer.two_way_ns = now
     state.peer.two_way_since_ns = 1
     state.peer.report = NodeReport(config_digest=state.config_sync.digest)
     request = old.hand_over.request = HandoverRequest(new_config.groups, 9, new_config.voters, new_config.digest())
@@ -94,7 +94,16 @@ def test_node_that_could_not_follow_withdraws_its_readiness(old: OldDaemon) -> N
     assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, 0)
 
 
-def test_stalled_peer_is_left_behind_only_after_the_grace_period(old: OldDaemon) -> None:
+def test_survivor_of_a_pair_stays_in_two_node_mode(old: OldDaemon) -> None:
+    now = 9 * SECOND
+    await_peer(old, now)
+    assert old.hand_over.take_due(now + 3 * SECOND) is None
+    due = old.hand_over.take_due(now + old.engine.state.lease.grace_ns)
+    assert due is not None and due[1] is not None and due[1].code == "reload-node-unreachable"
+
+
+def test_stalled_peer_is_left_behind_only_after_the_grace_period(tmp_path: Path) -> None:
+    old = OldDaemon(tmp_path, majority=True)
     now = 9 * SECOND
     request = await_peer(old, now)
     assert old.hand_over.take_due(now + 3 * SECOND) is None

@@ -68,3 +68,15 @@ def test_nodes_hand_over_together_and_with_fresh_echoes(count: int) -> None:
 def test_wait_for_a_peer_that_does_not_hand_over_is_bounded(with_peers: bool, wait_ns: int) -> None:
     cores = start_cores(2)
     assert hand_over(cores, [FIRST_EXIT, NEVER], with_peers=with_peers) == {cores[0]: FIRST_EXIT + wait_ns}
+
+
+@pytest.mark.parametrize(
+    ("announced", "exit_ns", "expected"), [(1, NEVER, True), (2, NEVER, False), (1, FIRST_EXIT, False)]
+)
+def test_only_a_peer_that_has_withdrawn_its_readiness_would_be_stranded(
+    announced: int, exit_ns: int, expected: bool
+) -> None:
+    core, peer = start_cores(2)
+    peer.handle_daemon_message(START, PublishReport(NodeReport(NodeMode.ONLINE, config_digest=announced)))
+    due_ns = hand_over([core, peer], [FIRST_EXIT, exit_ns])[core]
+    assert core.handover.would_strand_peer(core.peers.values(), 2, due_ns) is expected
