@@ -24,6 +24,8 @@ import zlib
 from enum import StrEnum
 from functools import lru_cache
 
+from msgspec.structs import replace
+
 from hbcore.links.codec import udp_payload
 from hbcore.model.heartbeat import MAX_BYTES, VERSION, Heartbeat
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
@@ -47,6 +49,7 @@ class RejectReason(StrEnum):
 MAGIC = b"\x89hbc"  # not text, so it cannot be confused with a message of heartbeat 2 or 3
 _LEGACY_PREFIXES = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
 _HEADER = struct.Struct(">4sBBH8s")
+SMALL_MTU_BYTES = 1232  # the UDP payload of IPv6's minimum MTU (RFC 8200, section 5), which tunnels also carry
 
 
 def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
@@ -55,8 +58,21 @@ def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
     Ages are capped and free text is sanitized. Overrides that do not fit are left for later heartbeats. An override
     that does not fit even on its own is sent without its reason.
     """
-    payload = next(p for p in udp_payload.encode_candidates(heartbeat) if compute_datagram_size(p, key) <= MAX_BYTES)
+    limit = _choose_size_limit(heartbeat, key)
+    payload = next(p for p in udp_payload.encode_candidates(heartbeat) if compute_datagram_size(p, key) <= limit)
     return sign_payload(payload, heartbeat.header.cluster, key, VERSION)
+
+
+def _choose_size_limit(heartbeat: Heartbeat, key: AuthKey) -> int:
+    """Return the size in bytes up to which overrides may fill the datagram.
+
+    They are repeated until the peers have them, so a path that silently drops large packets would lose every heartbeat
+    after an operator's command. Only a cluster with many groups or nodes needs the full size to deliver them promptly.
+    """
+    if not heartbeat.report.overrides:
+        return MAX_BYTES
+    (bare,) = udp_payload.encode_candidates(replace(heartbeat, report=replace(heartbeat.report, overrides=())))
+    return SMALL_MTU_BYTES if compute_datagram_size(bare, key) <= SMALL_MTU_BYTES // 2 else MAX_BYTES
 
 
 def sign_payload(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:

@@ -355,7 +355,7 @@ def test_overrides_that_do_not_fit_rotate_and_keep_their_reasons() -> None:
     for seq in range(200):
         heartbeat = with_overrides(*all_overrides, seq=seq)
         data = encode(heartbeat, SHA1)
-        assert len(data) <= MAX_BYTES
+        assert len(data) <= 1280 - 40 - 8, "with its IPv6 and UDP headers, it must fit the minimum MTU"
         decoded = receive(data)
         assert isinstance(decoded, Heartbeat)
         assert set(decoded.report.overrides) <= set(all_overrides) and decoded.report.overrides
