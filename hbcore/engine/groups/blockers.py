@@ -41,6 +41,7 @@ class Blocker(StrEnum):
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
     TOGETHER = "follows-group"
     APART = "keeps-apart"
+    DEPENDENT = "dependent-cannot-run"  # a group that runs with it cannot run there (hbcore.engine.policy.influence)
     UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
@@ -50,6 +51,7 @@ class Blocker(StrEnum):
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
     CONFIG_DIFFERS = "config-differs"  # the node's definition of the group is outdated or disputed
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
+    STARTED_ALONE = "started-alone"  # a node of a pair has not heard its peer since it started
     PEER_LEFT = "peer-left"
     PEER_LOST = "peer-lost"
     PEER_ONE_WAY = "peer-not-two-way"

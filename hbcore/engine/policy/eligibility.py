@@ -5,8 +5,15 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from itertools import chain
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import (
+    CONSTRAINT_BLOCKERS,
+    REPLICA_BLOCKERS,
+    STANDBY_BLOCKERS,
+    START_ONLY_BLOCKERS,
+    Blocker,
+)
 from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
@@ -52,6 +59,20 @@ def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
     return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
 
+def is_barred_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a fault of this host, its network, a replica or a mandatory check keeps the group from running here."""
+    problem = group.environment.problem
+    is_tolerated = problem in START_ONLY_BLOCKERS and group.phase is GroupPhase.RUNNING
+    if problem not in ("", Blocker.HOST_NOT_INSPECTED) and not is_tolerated:
+        return True
+    return (
+        bool(group.carrier_lost_ns)
+        or _is_cut_off(state, group, now_ns)
+        or replication.find_local_blocker(state, group, now_ns) in REPLICA_BLOCKERS
+        or health.must_stop(state, group, state.node_name)
+    )
+
+
 def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the group has checks, they pass on this node, and no healthy peer can run the group."""
     peers = (node for node in group.definition.prefer if node != state.node_name)
@@ -92,6 +113,18 @@ def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
     return awaited and not find_blocker(state, replication.find_peer(state, group).name, group, now_ns)
+
+
+def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the end of `initdead` does not permit this node of a pair to take over the group.
+
+    This is Corosync's `wait_for_all`, for exclusive groups (docs/decisions/0003, point 44). It does not apply to a
+    group that has kept running through a crash of hbcored.
+    """
+    if not group.exclusive or not state.has_started_alone or group.is_owner:
+        return False
+    has_kept_running = group.ownership.assigned and group.lifecycle.is_managed
+    return not has_kept_running and state.peer.state(now_ns) is PeerState.LOST
 
 
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
@@ -156,6 +189,8 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield group.environment.problem
     if _must_yield_for_carrier(state, group, now_ns):
         yield Blocker.NO_CARRIER
+    if must_wait_for_peer(state, group, now_ns):
+        yield Blocker.STARTED_ALONE
     if group.takeover_delayed:
         yield Blocker.TAKEOVER_DELAYED
     if group.election.unlisted_node:

@@ -152,6 +152,7 @@ MESSAGES: dict[str, str] = {
     "cause-disk-locked": "no write access to the shared disk",
     "cause-waits-for-group": "waiting for another group",
     "cause-follows-group": "colocated with another group",
+    "cause-dependent-cannot-run": "a colocated group cannot run on the same node",
     "cause-keeps-apart": "kept apart from another group",
     "cause-isolated-here": "ping node unreachable",
     "cause-host-unseen": "interfaces and scripts not checked yet",
@@ -207,6 +208,9 @@ MESSAGES: dict[str, str] = {
     "if that node is down",
     "why-waits-for-group": "waiting for {starts_after} to start",
     "why-follows-group": "colocated with {runs_with}",
+    "why-dependent-cannot-run": "avoids a node on which a colocated group ({dependents}) has failed or cannot run. "
+    "Repair that group and clean it up, or stop it",
+    "why-dependent-waits": "is about to move, because a colocated group ({dependents}) cannot run on {node}",
     "why-keeps-apart": "must not share a node with {never_with} (anti-colocation), and another node can run it",
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",
@@ -408,8 +412,10 @@ MESSAGES: dict[str, str] = {
     "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
     "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
     "in hbcore.yaml",
-    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list or "
-    "a group's address. If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list. "
+    "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "why-started-alone": "not started: {node} has not heard {peer} since it started. Start hbcored on {peer}. If "
+    "{peer} is off, and the cluster was not changed while {node} was down: `hbctl fence confirm {peer}`",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
     "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
@@ -526,6 +532,8 @@ MESSAGES: dict[str, str] = {
     "peer-may-take-over": "the command cannot reach {other}: if that node is running, it will take over {group}",
     "confirm-off-warning": "if {node} is in fact running, its groups will run on two nodes and corrupt data on shared "
     "disks",
+    "started-alone-warning": "if {node} was replaced or missed a configuration change while it was down, its groups "
+    "can run twice or use old data",
     "already-standby": "{node} is already in standby",
     "other-standby": "{other} is already in standby, so no node would be left to run groups",
     "not-standby": "{node} is not in standby",
