@@ -348,6 +348,7 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
 
 def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) -> None:
     state.interfaces = event.interfaces
+    fencing.publish_sbd_state(state, now_ns, lacks_sbd=event.lacks_sbd)
     for environment in event.groups:
         if group := state.groups.get(environment.group):
             group.environment = environment

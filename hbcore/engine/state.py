@@ -54,6 +54,7 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
+NO_SBD_OVERRIDE = "no-sbd"  # its subject is a node that fence_sbd cannot reset
 IGNORE_ARP_OVERRIDE = "no-arp"  # its subject is a node, and its value the incarnation that is off despite ARP replies
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)

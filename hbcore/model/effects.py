@@ -233,6 +233,7 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     status_only: bool = False  # only query whether the node is off
     keep_off: bool = False  # the node must not come back by itself, or it could join a majority that excludes this node
     min_off_ns: int = 0  # how long the node stays off before it is powered on again
+    lacks_sbd: bool = False  # fence_sbd would report success without resetting the node
 
 
 class CancelFence(Struct, frozen=True, tag="cancel-fence"):

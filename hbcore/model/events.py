@@ -85,6 +85,7 @@ class InterfacesRead(Struct, frozen=True, tag="interfaces-read"):
 
     interfaces: tuple[InterfaceInfo, ...]
     groups: tuple[GroupEnvironment, ...]
+    lacks_sbd: bool = False  # this node is fenced through sbd, which is not running
 
 
 class WallClockRead(Struct, frozen=True, tag="wall-clock-read"):

@@ -228,6 +228,7 @@ class Override(Struct, frozen=True):
         off       node     the incarnation that is confirmed to have ended
         no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
+        no-sbd    node     "on" while the node reports that sbd is not running on it
         reserved  group    the only node that may currently run it
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
         maint     node     "on" while the node is in maintenance

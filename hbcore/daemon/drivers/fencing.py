@@ -142,6 +142,9 @@ class Fencer:
             if request.keep_off and not _can_keep_off(devices):
                 errors.append(f"{devices[0].agent}: cannot keep the node powered off")
                 continue
+            if error := _check_sbd(request, devices):
+                errors.append(error)
+                continue
             fenced = []
             for device in devices:
                 if error := await self._power_off(device, canceled):
@@ -165,7 +168,7 @@ class Fencer:
         """Query the node's power state without changing it, and report success if the node is already off."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
-            off_errors = [await verify_off(device) for device in devices]
+            off_errors = [_check_sbd(request, [device]) or await verify_off(device) for device in devices]
             if not any(off_errors):
                 self._report_success(request, devices)
                 return
@@ -223,6 +226,13 @@ def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
         else:
             batches.append([device])
     return batches
+
+
+def _check_sbd(request: FenceNode, batch: list[FenceDevice]) -> str:
+    """Return an error if the batch would only leave a message on a disk that the node does not read, or else ""."""
+    if request.lacks_sbd and any(device.agent == "fence_sbd" for device in batch):
+        return coded("why-sbd-stopped", node=request.node)
+    return ""
 
 
 def _can_keep_off(batch: list[FenceDevice]) -> bool:

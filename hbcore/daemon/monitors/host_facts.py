@@ -86,7 +86,8 @@ def gather(
         placements += group_placements
     interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
     missing_devices = find_missing_devices(config, definitions, host.device_names)
-    return HostNetworkFacts(InterfacesRead(interfaces, tuple(groups)), tuple(placements), local_ips, missing_devices)
+    event = InterfacesRead(interfaces, tuple(groups), lacks_sbd)
+    return HostNetworkFacts(event, tuple(placements), local_ips, missing_devices)
 
 
 def _may_use_shared_disk(group: GroupDef) -> bool:

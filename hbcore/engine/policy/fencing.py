@@ -27,7 +27,14 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import clearance, eligibility, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
-from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
+from hbcore.engine.state import (
+    ACTIVE_STATES,
+    FENCING_OVERRIDE,
+    IGNORE_ARP_OVERRIDE,
+    NO_SBD_OVERRIDE,
+    EngineState,
+    definition_differs,
+)
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
@@ -135,7 +142,10 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
     incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
     # A node that is back before it counts as lost would block the group again, and be fenced forever.
     min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
-    return FenceNode(peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns)
+    lacks_sbd = bool(state.overrides.value(NO_SBD_OVERRIDE, peer.name))
+    return FenceNode(
+        peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns, lacks_sbd=lacks_sbd
+    )
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
@@ -367,6 +377,13 @@ def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int)
 
 
 # -- Fencing this node -------------------------------------------------------------------------------------------------
+
+
+def publish_sbd_state(state: EngineState, now_ns: int, *, lacks_sbd: bool) -> None:
+    """Tell the other nodes whether sbd is missing here. As an override, that outlasts their restarts."""
+    value = "on" if lacks_sbd else ""
+    if state.overrides.value(NO_SBD_OVERRIDE, state.node_name) != value:
+        state.overrides.put(NO_SBD_OVERRIDE, state.node_name, value, now_s=state.unix_s(now_ns), by=state.node_name)
 
 
 def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:

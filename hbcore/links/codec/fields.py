@@ -104,6 +104,7 @@ class _WireOverrideKind(StrEnum):
     FROZEN = "frozen"
     NODE_MAINTENANCE = "maint"
     OUTDATE = "outdate"
+    NO_SBD = "no-sbd"
 
 
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""

@@ -251,7 +251,7 @@ class SimDaemon:
             )
             for group in self._inspected_groups
         )
-        return InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), groups)
+        return InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), groups, machine.lacks_sbd)
 
     # -- Effects (hbcore.engine.effect_dispatch.EffectHandler) ---------------------------------------------------------
 
@@ -276,14 +276,14 @@ class SimDaemon:
 
         def send_command() -> None:
             is_unreachable = machine.world.fence_devices_fail or machine.index in machine.world.network.output_dropped
-            if fence.node in self._canceled_fences or is_unreachable:
+            if fence.node in self._canceled_fences or is_unreachable or fence.lacks_sbd:
                 self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
             else:
                 machine.world.schedule(POWER_OFF_DELAY_NS, power_off)  # the device acts even if the sender is lost
 
         def power_off() -> None:
             machine.world.checker.count("powered off by fencing")
-            if target.powered:
+            if target.powered and not target.lacks_sbd:
                 target.power_off()
                 machine.world.schedule(
                     fence.min_off_ns + POWER_ON_DELAY_NS,

@@ -65,6 +65,7 @@ class SimMachine:
         restart_pending: Pulse has ended and is about to be replaced.
         failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
         checker_down: The checker process produces no results.
+        lacks_sbd: Its fence device is fence_sbd, which reports success although sbd is not running.
         crash_point: A crash to inject when the daemon is about to execute a matching effect.
         held_groups: The groups that wait for the commit of a manual edit.
         before_start: Called when hbcored reads its configuration at boot or at a start by hand.
@@ -85,6 +86,7 @@ class SimMachine:
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
         self.failing_checks: set[str] = set()
         self.checker_down = False
+        self.lacks_sbd = False
         self.can_boot = True
         self.replicas: dict[str, SimReplica] = {}
         self.disk_latency_ns = MS

@@ -161,3 +161,15 @@ async def test_device_with_a_wrong_port_fails_its_check_until_repaired(
         fencer.recheck_failed_devices()
         await async_until(lambda: not fencer.results[device].error, fencing.RECHECK_INTERVAL_S / 2)
         watcher.cancel()
+
+
+@pytest.mark.parametrize("status_only", [False, True])
+@pytest.mark.parametrize("agents", [["fence_sbd"], ["fence_sbd", "fence_a"]])
+async def test_node_without_sbd_needs_another_device(bin: Path, agents: list[str], status_only: bool) -> None:
+    devices = tuple(FenceDevice("node1", write_agent(bin, agent).name) for agent in agents)
+    results: list[Event] = []
+    jobs: list[Coroutine[Any, Any, None]] = []
+    fencer = fencing.Fencer(devices, lambda *events: results.extend(events), jobs.append)
+    fencer.fence(FenceNode("node1", 7, status_only, lacks_sbd=True))
+    await jobs[0]
+    assert (results == [FenceFinished("node1", 7)]) is ("fence_a" in agents)

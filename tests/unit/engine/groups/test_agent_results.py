@@ -143,6 +143,23 @@ def test_failed_stop_ends_in_fencing_whatever_the_status_says(
     assert (c.fenced, c.hosts) == (1, ["node2"])
 
 
+def test_owner_counts_as_fenced_only_while_its_sbd_runs(config: ClusterConfig) -> None:
+    c = Cluster(config)
+    c.first.lacks_sbd = True
+    c.boot()
+    c.first.freeze()
+    c.second.kill_daemon()
+    c.run(50)
+    assert (c.fenced, c.hosts) == (0, ["node1"])
+    c.first.thaw()
+    c.first.lacks_sbd = False
+    c.first.kill_daemon()  # the simulator does not poll the host
+    c.run(10)
+    c.first.freeze()
+    c.run(70)
+    assert c.fenced == 1
+
+
 def boot_with_watchdog() -> Cluster:
     base = database_config(3, witnesses=1, services=("disk", "db"))
     return Cluster(with_policy(with_watchdog(replace(base, timing=PROFILES["vm"])))).boot()
