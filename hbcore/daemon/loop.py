@@ -253,6 +253,7 @@ class DaemonLoop:
             f"{config.digest():08x}",
             self._secrets.answer,
             self._request_load,
+            self._fencer.on_tested,
         )
         self._follower: ConfigFollower = ConfigFollower(
             self._engine.state,
@@ -575,7 +576,16 @@ class DaemonLoop:
 
     async def _watch_fence_devices(self) -> None:
         if not self._engine.state.is_witness:  # it has no passwords for them
-            await self._fencer.watch()
+            await self._fencer.watch(self._is_node_running)
+
+    def _is_node_running(self, node: str) -> bool:
+        state = self._engine.state
+        peer = state.peers.get(node)
+        if peer is None:
+            return node == state.node_name
+        now_ns = clock.now_ns()
+        state.extend_steady_state(now_ns)
+        return peer.is_in_contact(now_ns) and not peer.is_late(now_ns)
 
     async def _watch_units(self) -> None:
         state = self._engine.state

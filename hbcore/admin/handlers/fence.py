@@ -6,6 +6,7 @@ A node's value under `fencing` is a list of entries. An entry is one device, or 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -27,6 +28,7 @@ from hbcore.admin.dispatch import (
 )
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
+from hbcore.api.client.public import query_node
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.fence import (
     AddFenceDevice,
@@ -302,9 +304,15 @@ def _check_from_all_nodes(
     running = {local_node, *(rollout.peers if rollout else ())}
     peers = [peer for peer in config.resource_nodes if peer != local_node and any(d.node != peer for d, _ in devices)]
 
+    async def check_here() -> list[FenceCheck]:
+        if rollout is not None and usable:  # through the daemon, so that its health reflects the result
+            with contextlib.suppress(ControlError):
+                return await query_node(lambda client: client.query(peer_request, local_only=True), tool="hbctl")
+        return await _check_locally(usable, local_node, context)
+
     async def check_everywhere() -> tuple[list[FenceCheck], dict[str, list[FenceCheck] | ControlError]]:
         remote = asyncio.to_thread(query_peers, rollout, peers, peer_request)
-        return await asyncio.gather(_check_locally(usable, local_node, context), remote)
+        return await asyncio.gather(check_here(), remote)
 
     checks, replies = asyncio.run(check_everywhere())
     for peer, reply in replies.items():

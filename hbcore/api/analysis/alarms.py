@@ -235,6 +235,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-ping-flapping":          AlarmKind("ping", "warning", "ping", LATER, "isolation"),
     "health-ping":                  AlarmKind("ping", "warning", "", None, "isolation", is_restatement=True),
     "alarm-fence-device":           AlarmKind("fence-device", "warning", "fence-device", LATER, "isolation"),
+    "alarm-fence-ineffective":      AlarmKind("fence-device", "warning", "fence-device", LATER),
     "alarm-fence-redundancy":       AlarmKind("fence-fallback", "warning", "fence-device", LATER, "isolation"),
     "health-fence-device":          AlarmKind("fence-device", "warning", "", None, "contact"),
     "pcmk-gap-node":                AlarmKind("fence-device", "warning", "", LATER, "contact"),

@@ -165,6 +165,8 @@ def _add_fence_device_alarms(state: EngineState, inputs: StatusInputs, alarm: Ra
             continue
         has_fallback = has_working_device(device.node, inputs.fence_results, keep_off=state.quorum_forced)
         code = "alarm-fence-redundancy" if has_fallback else "alarm-fence-device"
+        if result.is_wrong_machine:  # a fallback would never be tried
+            code = "alarm-fence-ineffective"
         alarm(code, f"{device.agent} {device.node}", node=device.node, agent=device.agent, error=result.error)
 
 

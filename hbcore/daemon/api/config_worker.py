@@ -18,13 +18,14 @@ from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Message
-from hbcore.api.schema.changes import JobParams
+from hbcore.api.schema.changes import JobParams, QueryParams
 from hbcore.api.schema.replication import InstallConfigResult, SecretsParams, SecretsResult
 from hbcore.host.process.fork_client import ForkClient
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncStep
 
 DIVERGED_CODE = "config-diverged"
+FENCE_TEST_QUERY = "check-fence-devices"  # hbcore.api.requests.fence.CheckFenceDevices
 MAX_WORKERS = 4  # concurrent helper processes of each of the two kinds
 WRITE_METHODS = ("apply", "install-config", "catch-up")
 CATCH_UP_TIMEOUT_S = 120.0  # it may fetch many versions
@@ -87,8 +88,13 @@ class ConfigWorkerClient:
         active_digest: str,
         answer_secrets: Callable[[SecretsParams], SecretsResult],
         request_load: Callable[[], None] = lambda: None,
+        on_fence_test: Callable[[bool], None] = lambda has_passed: None,
     ) -> None:
-        """Set up the client. `active_digest` is that of the configuration in use, in hexadecimal."""
+        """Set up the client. `active_digest` is that of the configuration in use, in hexadecimal.
+
+        `on_fence_test` is called after `hbctl fence test`, with True if every device has reported its node as on.
+        """
+        self._on_fence_test = on_fence_test
         self._request_load = request_load
         self._answer_secrets = answer_secrets
         # A request may take minutes and calls the other methods on every node, so it must not occupy their slots.
@@ -138,7 +144,11 @@ class ConfigWorkerClient:
             and msgspec.json.decode(check_helper_reply(reply), type=InstallConfigResult).refusal is None
         ):
             self._request_load()
-        return check_helper_reply(reply)
+        result = check_helper_reply(reply)
+        # The request types are not imported, to keep the daemon small. The helper has validated the request.
+        if isinstance(params, QueryParams) and msgspec.json.decode(params.request).get("type") == FENCE_TEST_QUERY:
+            self._on_fence_test(all(check.get("power") == "on" for check in msgspec.json.decode(result)))
+        return result
 
     async def synchronize(self, request: SyncRequest) -> SyncResult:
         """Run `hbcore.admin.change.version_sync.synchronize`. A failure of the helper is part of the result."""

@@ -31,6 +31,7 @@ FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = 3.0, 600.0
 RECHECK_INTERVAL_S = 60.0  # replaces CHECK_INTERVAL_S while a device fails
 EXIT_OFF = 2  # exit code of `status`
 MAX_ATTEMPTS = 2
+OFF_RECHECK_DELAY_S = 2.0  # a node that has just lost power or booted may briefly be both heard and reported off
 KEY_POLL_INTERVAL_S = (
     # How often a node checks whether it has been fenced from its disks, in which case it reboots (scsi_fencing.py).
     1.0
@@ -47,10 +48,12 @@ class FenceResult(Struct, frozen=True):
     Attributes:
         at: When it finished, in Unix seconds, or 0 if there has been none.
         error: Why it failed, or "" if it succeeded.
+        is_wrong_machine: The device reports a running node as off, so fencing would succeed without any effect.
     """
 
     at: float = 0.0
     error: str = ""
+    is_wrong_machine: bool = False
 
 
 class FenceEventSink(Protocol):
@@ -93,9 +96,17 @@ class Fencer:
         if any(result.error for result in self.results.values()):
             self._check_due.set()
 
-    def _record(self, device: FenceDevice, error: str) -> None:
+    def on_tested(self, has_passed: bool) -> None:
+        """Check the devices at once if an operator's test may contradict their results."""
+        if has_passed:
+            self.recheck_failed_devices()
+        else:
+            self._verified_until = 0.0
+            self._check_due.set()
+
+    def _record(self, device: FenceDevice, error: str, *, is_wrong_machine: bool = False) -> None:
         if device in self.results:
-            self.results[device] = FenceResult(time.time(), error)
+            self.results[device] = FenceResult(time.time(), error, is_wrong_machine)
 
     def _report_success(self, request: FenceNode, devices: list[FenceDevice]) -> None:
         is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
@@ -115,22 +126,35 @@ class Fencer:
         """Stop trying to power off the node. A fence agent that is already running is allowed to finish."""
         self._cancellations[node].set()
 
-    async def watch(self) -> None:
-        """Check all devices periodically, so that a broken one is noticed before it is needed."""
+    async def watch(self, is_running: Callable[[str], bool]) -> None:
+        """Check all devices periodically, so that a broken one is noticed before it is needed.
+
+        `is_running` tells whether a node is known to be running at this moment.
+        """
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while True:
             self._check_due.clear()
             for device in list(self.results):
-                code, output = await run_fence_agent(device, "monitor")
-                if not code:  # `monitor` does not check the node's port
-                    code, output = await run_fence_agent(device, "status")
-                    code = 0 if code == EXIT_OFF else code
-                self._record(device, output if code else "")
+                await self._check(device, is_running)
             self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
             is_failing = any(result.error for result in self.results.values())
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(RECHECK_INTERVAL_S if is_failing else CHECK_INTERVAL_S):
                     await self._check_due.wait()
+
+    async def _check(self, device: FenceDevice, is_running: Callable[[str], bool]) -> None:
+        code, output = await run_fence_agent(device, "monitor")
+        if code:
+            self._record(device, output)
+            return
+        for attempt in range(MAX_ATTEMPTS):  # `monitor` does not check the node's port
+            await asyncio.sleep(attempt * OFF_RECHECK_DELAY_S)
+            code, output = await run_fence_agent(device, "status")
+            # A node whose SCSI key is missing reports that itself.
+            if code != EXIT_OFF or device.is_storage_fence or not is_running(device.node):
+                self._record(device, "" if code in (0, EXIT_OFF) else output)
+                return
+        self._record(device, coded("fence-wrong-machine", node=device.node), is_wrong_machine=True)
 
     async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
         """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.

@@ -655,6 +655,7 @@ MESSAGES: dict[str, str] = {
     "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. A failover that requires "
     "fencing it will need manual confirmation",
+    "alarm-fence-ineffective": "{agent} may report {node} as fenced without stopping it: {error}",
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing": "waiting until its previous node is fenced",

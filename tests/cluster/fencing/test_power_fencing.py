@@ -116,6 +116,18 @@ def test_failed_fencing_raises_an_alarm_and_waits_for_confirm_off() -> None:
         c.wait_served(by="node2")
 
 
+@pytest.mark.slow
+def test_fence_test_updates_the_alarm_about_a_wrong_machine() -> None:
+    nodes = ("node1", "node2", "node3")
+    with Cluster(nodes=nodes) as c:
+        start_with_fencing(c, nodes, port="node3")
+        until(lambda: c.hbctl("node2", "fence", "test").code == 0, 60)
+        until(lambda: all(d["checked_at"] and not d["error"] for d in c.status("node2")["fence_devices"]), 30)
+        c.power_off("node3")
+        assert c.hbctl("node2", "fence", "test").code == 1
+        until(lambda: "alarm-fence-ineffective" in alarms(c, "node2"), 30)
+
+
 # -- a database on a shared disk ---------------------------------------------------------------------------------------
 
 FENCING_YAML = "fencing:\n" + "".join(

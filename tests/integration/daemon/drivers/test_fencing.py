@@ -155,7 +155,7 @@ async def test_device_with_a_wrong_port_fails_its_check_until_repaired(
     fencer = fencing.Fencer((device,), lambda *events: None, lambda job: None)
 
     async with asyncio.TaskGroup() as tasks:
-        watcher = tasks.create_task(fencer.watch())
+        watcher = tasks.create_task(fencer.watch(lambda node: False))
         await async_until(lambda: fencer.results[device].error)
         write_agent(bin)
         fencer.recheck_failed_devices()
@@ -173,3 +173,22 @@ async def test_node_without_sbd_needs_another_device(bin: Path, agents: list[str
     fencer.fence(FenceNode("node1", 7, status_only, lacks_sbd=True))
     await jobs[0]
     assert (results == [FenceFinished("node1", 7)]) is ("fence_a" in agents)
+
+
+async def test_failed_test_reveals_a_device_that_reports_a_running_node_as_off(
+    bin: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_agent(bin, status=0)
+    monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
+    monkeypatch.setattr(fencing, "OFF_RECHECK_DELAY_S", 0.0)
+    devices = (FenceDevice("running", "fence_a"), FenceDevice("off", "fence_a"))
+    fencer = fencing.Fencer(devices, lambda *events: None, lambda job: None)
+
+    async with asyncio.TaskGroup() as tasks:
+        watcher = tasks.create_task(fencer.watch(lambda node: node == "running"))
+        await async_until(lambda: fencer.verified)
+        write_agent(bin, status=fencing.EXIT_OFF)
+        fencer.on_tested(has_passed=False)
+        await async_until(lambda: fencer.verified)
+        watcher.cancel()
+    assert [result.is_wrong_machine for result in fencer.results.values()] == [True, False]
