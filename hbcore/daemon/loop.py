@@ -204,6 +204,7 @@ class DaemonLoop:
             self._runtime / "disk-keys",
             self._on_scsi_key_changed,
             lambda disk: self._log("disk-fenced", {"disk": disk, "node": hello.node}, "error"),
+            self._may_run_exclusive_group,
         )
         self._hooks = HookRunner(
             node=hello.node,
@@ -554,6 +555,10 @@ class DaemonLoop:
             self._refresh_status_inputs()
             if (flags := int(compute_alarm_flags(self._engine.state, self._inputs, clock.now_ns()))) != reported:
                 self._step(events.AlarmsChanged(flags))
+
+    def _may_run_exclusive_group(self) -> bool:
+        lifecycles = (group.lifecycle for group in self._engine.state.groups.values() if group.exclusive)
+        return not all(lifecycle.fully_probed and lifecycle.stopped for lifecycle in lifecycles)
 
     def _on_scsi_key_changed(self) -> None:
         """Refresh the host facts, because exclusive groups may start only while the SCSI key is registered."""

@@ -33,6 +33,7 @@ class ScsiKeyMonitor:
         state_file: Path,
         on_change: Callable[[], None],
         on_fenced: Callable[[str], None],
+        is_in_use: Callable[[], bool],
     ) -> None:
         """Load each disk's generation (its counter of SCSI key changes) as recorded by a previous daemon.
 
@@ -42,11 +43,13 @@ class ScsiKeyMonitor:
             state_file: Where the generations are recorded. It must not survive a reboot.
             on_change: Called after the first poll, and whenever `error` changes.
             on_fenced: Called with the disk from which the key was removed, just before the reboot.
+            is_in_use: Returns True if an exclusive group may be running on this node.
         """
         self._node = node
         self._state_file = state_file
         self._on_change = on_change
         self._on_fenced = on_fenced
+        self._is_in_use = is_in_use
         self._first_poll: asyncio.Task[None] | None = None
         self._device_changed = asyncio.Event()
         self._configured = self._find_device(devices)
@@ -99,6 +102,9 @@ class ScsiKeyMonitor:
             await self._poll()
             has_changed = self._device_changed.is_set()
             if has_changed:
+                if self._configured is None and not self._error:
+                    # The operator may now clear the keys, which must not count as fencing if a device is added again.
+                    self.clear_state()
                 self._use_configured_device()
                 await self._poll()
             if has_changed or self.error != previous_error:
@@ -110,7 +116,7 @@ class ScsiKeyMonitor:
     def clear_state(self) -> None:
         """Delete the state file, so that the next daemon may register the key again.
 
-        Call this only after all groups have stopped.
+        Call this only after all groups have stopped, or if the node is known not to be fenced.
         """
         self._state_file.unlink(missing_ok=True)
 
@@ -120,7 +126,7 @@ class ScsiKeyMonitor:
         try:
             registrations = await self._read_registrations()
             for disk, registered in registrations.items():
-                if was_preempted(self._generations.get(disk), registered, self._key):
+                if self._may_be_fenced(disk, registered):
                     self._on_fenced(disk)
                     reboot()
             error = ""
@@ -137,6 +143,16 @@ class ScsiKeyMonitor:
         except OSError as error:
             self._error = f"{error.filename}: {error.strerror}"
 
+    def _may_be_fenced(self, disk: str, current: RegisteredKeys) -> bool:
+        """True if the key has disappeared from a disk, and must not be registered again before a reboot.
+
+        A disk's generation counts its key changes. It restarts at 0 when the disk loses all keys in a power failure,
+        which also erases the evidence of an earlier removal. Only a node that has nothing mounted can ignore that.
+        """
+        if disk not in self._generations or self._key in current.keys:
+            return False
+        return current.generation > self._generations[disk] or self._is_in_use()
+
     def _is_registered(self, registrations: dict[str, RegisteredKeys]) -> bool:
         return all(self._key in registered.keys for registered in registrations.values())
 
@@ -152,17 +168,3 @@ class ScsiKeyMonitor:
         if generations != self._generations:
             atomic_file.write_bytes(self._state_file, json.dumps({f"{self._key:x}": generations}).encode())
             self._generations = generations
-
-
-def was_preempted(last_generation: int | None, current: RegisteredKeys, key: int) -> bool:
-    """True if another node has removed this node's SCSI reservation key from a disk.
-
-    A disk's generation counts its key changes. It restarts at 0 when the disk loses all keys in a power failure, which
-    does not count as a removal.
-
-    Args:
-        last_generation: The disk's generation when the key was last seen, or None if it was not seen since boot.
-        current: The disk's current keys and generation.
-        key: This node's key.
-    """
-    return last_generation is not None and key not in current.keys and current.generation > last_generation

@@ -647,8 +647,7 @@ MESSAGES: dict[str, str] = {
     "alarm-disk-missing": "{device} is not present on {node}, so {group} cannot start there",
     "alarm-disk-lock": "{node} has no write access to the shared disk, so it cannot start exclusive groups: {error}. "
     "Retrying continuously",
-    "disk-fenced": "another node lost contact with {node} and revoked its access to {disk} (storage fencing). "
-    "Rebooting now",
+    "disk-fenced": "{node} has lost its reservation key on {disk}, so another node may have fenced it. Rebooting now",
     "disk-key-unregistered": "its SCSI reservation key is not registered yet",
     "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail. Correct "
     "the file, or enter the password again with `hbctl group edit`",

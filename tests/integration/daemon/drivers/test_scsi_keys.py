@@ -14,16 +14,19 @@ from hbcore.model.config import FenceDevice
 from tests.support.wait import async_until
 
 NO_KEYS = RegisteredKeys(generation=0, keys=frozenset())
+CLEARED = RegisteredKeys(generation=2, keys=frozenset())
 
 
 class RebootError(Exception):
     pass
 
 
+@pytest.mark.parametrize("has_lost_power", [False, True])
 async def test_new_disks_are_registered_but_a_new_key_hides_no_fence(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_lost_power: bool
 ) -> None:
     disks = {"/dev/sda": NO_KEYS, "/dev/sdb": NO_KEYS}
+    is_in_use = False
 
     async def register(device: FenceDevice, action: str) -> tuple[int, str]:
         keys = frozenset([int(dict(device.options)["key"])])
@@ -39,14 +42,28 @@ async def test_new_disks_are_registered_but_a_new_key_hides_no_fence(
     monkeypatch.setattr(scsi_reservations, "read_keys", disks.get)
     monkeypatch.setattr(scsi_fencing, "run_fence_agent", register)
     monkeypatch.setattr(scsi_fencing, "reboot", reboot)
-    monitor = scsi_fencing.ScsiKeyMonitor((), "node1", tmp_path / "keys", lambda: None, lambda disk: None)
+    monitor = scsi_fencing.ScsiKeyMonitor(
+        (), "node1", tmp_path / "keys", lambda: None, lambda disk: None, lambda: is_in_use
+    )
     watch = asyncio.create_task(monitor.watch())
     for names in ("/dev/sda", "/dev/sda,/dev/sdb"):
         configure(names, "1")
         assert monitor.error
         await async_until(lambda: not monitor.error)
     assert all(1 in disk.keys for disk in disks.values())
-    disks["/dev/sda"] = RegisteredKeys(generation=2, keys=frozenset())
+
+    monitor.set_devices([])
+    await async_until(lambda: not (tmp_path / "keys").exists())
+    disks["/dev/sda"] = CLEARED
+    configure("/dev/sda", "1")
+    await async_until(lambda: not monitor.error)
+
+    disks["/dev/sda"] = NO_KEYS  # a standby survives the disk's power failure
+    configure("/dev/sda,/dev/sdb", "1")
+    await async_until(lambda: not monitor.error)
+
+    is_in_use = has_lost_power
+    disks["/dev/sda"] = NO_KEYS if has_lost_power else CLEARED
     configure("/dev/sda", "2")
     with pytest.raises(RebootError):
         await asyncio.wait_for(watch, 60)
@@ -65,7 +82,9 @@ async def test_node_is_unfenced_once_per_boot_although_its_key_is_registered(
     monkeypatch.setattr(scsi_fencing, "run_fence_agent", run_agent)
     devices = [FenceDevice("node1", "fence_scsi", (("devices", "/dev/sda"), ("key", "1")))]
     for _ in ("boot", "reload"):
-        monitor = scsi_fencing.ScsiKeyMonitor(devices, "node1", tmp_path / "keys", lambda: None, lambda disk: None)
+        monitor = scsi_fencing.ScsiKeyMonitor(
+            devices, "node1", tmp_path / "keys", lambda: None, lambda disk: None, lambda: False
+        )
         await monitor.start()
         await async_until(lambda: not monitor.error)  # noqa: B023
         assert actions == ["on"]
