@@ -51,6 +51,7 @@ from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_li
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
+from hbcore.daemon.monitors.shared_disks import watch_disks
 from hbcore.daemon.monitors.units import watch_units
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -377,6 +378,7 @@ class DaemonLoop:
     def _restart_config_monitors(self) -> None:
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
         self._tasks.restart("units", self._watch_units())
+        self._tasks.restart("disks", self._watch_disks())
 
     def _name_groups(self) -> None:
         """Update the names in events and hooks. A removed group keeps its name until the next change."""
@@ -592,6 +594,11 @@ class DaemonLoop:
         state.extend_steady_state(now_ns)
         return peer.is_in_contact(now_ns) and not peer.is_late(now_ns)
 
+    async def _watch_disks(self) -> None:
+        async for missing in watch_disks(self._engine.state.config.groups, self._hello.node):
+            self._inputs.missing_disks = missing
+        self._inputs.missing_disks = ()
+
     async def _watch_units(self) -> None:
         state = self._engine.state
         if not state.is_witness:
@@ -802,7 +809,6 @@ class DaemonLoop:
 
     def _refresh_status_inputs(self) -> None:
         self._inputs.missing_devices = self._interfaces.missing_devices
-        self._inputs.missing_disks = self._interfaces.missing_disks
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.is_disk_full = self._disk.is_full
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified

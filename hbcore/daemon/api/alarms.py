@@ -184,9 +184,9 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
             directory=mount.directory,
             node=state.node_name,
         )
-    for mount in inputs.missing_disks:
-        args = {"group": mount.group.display_name, "device": mount.device, "node": state.node_name}
-        alarm("alarm-disk-missing", mount.group.name, **args)
+    for disk in inputs.missing_disks:
+        args = {"group": disk.group.display_name, "device": disk.name, "node": state.node_name}
+        alarm("alarm-disk-missing", disk.group.name, **args)
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:

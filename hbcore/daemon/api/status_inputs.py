@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
@@ -14,6 +14,7 @@ from hbcore.api.schema.status import CheckStatus
 from hbcore.config.mounts import Mount
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.daemon.drivers.fencing import FenceResult
+from hbcore.daemon.monitors.shared_disks import RequiredDisk
 from hbcore.daemon.monitors.units import UnitWarning
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
@@ -60,7 +61,7 @@ class StatusInputs(Struct):
     unit_warnings: list[UnitWarning] = field(default_factory=list)
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
-    missing_disks: tuple[Mount, ...] = ()  # InterfaceMonitor.missing_disks
+    missing_disks: Sequence[RequiredDisk] = ()
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
     peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
     damaged_files: list[QuarantinedFile] = field(default_factory=list)

@@ -7,7 +7,6 @@ changed.
 from __future__ import annotations
 
 import functools
-import os
 from collections.abc import Callable, Collection, Iterable
 from ipaddress import ip_address
 from pathlib import Path
@@ -16,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.agents.lookup import MissingAgent, find_agent
-from hbcore.config.mounts import Mount, is_opaque_storage, is_writable_local_mount
+from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SBD_STOPPED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
@@ -93,24 +92,6 @@ def gather(
 def _may_use_shared_disk(group: GroupDef) -> bool:
     has_storage = any(is_writable_local_mount(item) or is_opaque_storage(item) for item in group.resources)
     return has_storage and not group.drbd_resources
-
-
-def find_missing_disks(groups: Iterable[GroupDef], node: str) -> tuple[Mount, ...]:
-    """Return the mounts that would fail on `node`, this host, because it lacks their block device.
-
-    A device is expected only if no earlier resource or other group can create it, as LVM, iSCSI and DRBD do.
-    """
-    missing = []
-    for group in groups:
-        if node not in group.prefer or group.runs_with or group.starts_after:
-            continue
-        for resource in (item for item in group.resources if item.is_service):
-            if resource.filesystem is None:
-                break
-            mount = Mount(group, *resource.filesystem)
-            if mount.path.startswith("/dev/") and not os.path.exists(mount.path):
-                missing.append(mount)
-    return tuple(missing)
 
 
 def bind_addresses(config: ClusterConfig, group: GroupDef, host: InterfaceTable) -> list[AddressBinding]:

@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from hbcore.config.mounts import Mount
 from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
@@ -35,7 +34,6 @@ class InterfaceMonitor:
     Attributes:
         local_ips: This host's own addresses by interface, as of the last refresh.
         missing_devices: The configured interfaces that are missing, as of the last refresh; see `HostNetworkFacts`.
-        missing_disks: The result of `host_facts.find_missing_disks`, as of the last refresh.
     """
 
     def __init__(
@@ -68,7 +66,6 @@ class InterfaceMonitor:
         """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
-        self.missing_disks: tuple[Mount, ...] = ()
         self._sbd = SbdProcess()
         self._config_dir = config_dir
         self._assignment = assignment
@@ -126,7 +123,6 @@ class InterfaceMonitor:
         )
         event = facts.event
         self.local_ips = facts.local_ips
-        self.missing_disks = host_facts.find_missing_disks(config.groups, node)
         self._devices = frozenset([link.device for link in config.links] + [g.device for g in event.groups])
         self._devices |= {host.get_device_name(placement.ifindex) for placement in facts.placements}
         watched: dict[str, list[str]] = {}

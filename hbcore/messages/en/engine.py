@@ -644,7 +644,7 @@ MESSAGES: dict[str, str] = {
     "was interrupted, repeat the `hbctl node` command or run `hbctl node cancel`",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
-    "alarm-disk-missing": "{device} is not present on {node}, so {group} cannot start there",
+    "alarm-disk-missing": "{device} is missing or unreachable on {node}, so {group} cannot start there",
     "alarm-disk-lock": "{node} has no write access to the shared disk, so it cannot start exclusive groups: {error}. "
     "Retrying continuously",
     "disk-fenced": "{node} has lost its reservation key on {disk}, so another node may have fenced it. Rebooting now",

@@ -112,11 +112,3 @@ def test_process_that_imitates_sbd_is_ignored(install: Callable[[str, Path], obj
         ) as fake:
             assert fake.stdout is not None and fake.stdout.readline()
             assert not is_main_process(fake.pid)
-
-
-def test_absent_disk_is_reported_unless_an_earlier_resource_can_create_it() -> None:
-    haresources = b"""node1 192.168.100.100 Filesystem::/dev/null::/a::ext4 Filesystem::/dev/absent::/b::ext4
-node1 192.168.100.101 LVM::data Filesystem::/dev/data/db::/c::ext4
-"""
-    config = parse_draft({"ha.cf": FILES["ha.cf"].encode(), "haresources": haresources})
-    assert [mount.device for mount in host_facts.find_missing_disks(config.groups, "node2")] == ["/dev/absent"]

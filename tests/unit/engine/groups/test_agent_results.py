@@ -143,6 +143,7 @@ def test_failed_stop_ends_in_fencing_whatever_the_status_says(
     assert (c.fenced, c.hosts) == (1, ["node2"])
 
 
+@pytest.mark.slow
 def test_owner_counts_as_fenced_only_while_its_sbd_runs(config: ClusterConfig) -> None:
     c = Cluster(config)
     c.first.lacks_sbd = True
