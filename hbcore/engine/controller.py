@@ -504,6 +504,8 @@ def _update_self_fencing(state: EngineState, group: Group, now_ns: int) -> None:
     is_due = fencing.must_self_fence(state, group, now_ns)
     if is_due and not group.needs_reset:
         group.log.add("self-fencing", "error", "fence")
+        if group.lifecycle.is_precautionary_stop:
+            group.lifecycle.failed = True  # it is stored, so the node knows after the reset that it has tried one
     group.needs_reset = is_due
 
 

@@ -391,14 +391,23 @@ def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
 
     Pacemaker does the same with diskless SBD. The other nodes learn of it as of any other loss of this node.
     """
-    if group.phase is not GroupPhase.BLOCKED or group.lifecycle.is_precautionary_stop:
+    if group.phase is not GroupPhase.BLOCKED:
         return False
     if state.node_name in state.config.fenceable_nodes or not can_fence_this_node(state, group, now_ns):
         return False
+    if group.lifecycle.is_precautionary_stop:
+        # A second reset would not help: this node was back before the others could rely on the first.
+        return not group.lifecycle.failed_before_restart and _is_only_obstacle(state, group, now_ns)
     # If a service neither runs nor stops anywhere, the nodes would otherwise reset themselves in turn forever.
     return not group.lifecycle.failed or any(
         not state.has_failed_earlier(node, group) for node in _list_successors(state, group, now_ns)
     )
+
+
+def _is_only_obstacle(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group should run, and is known to be stopped everywhere but here."""
+    is_wanted = state.is_enabled(group.name) and not group.is_removed
+    return is_wanted and not state.nodes_not_stopped(group, now_ns)
 
 
 def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -421,8 +430,10 @@ def _list_survivors(state: EngineState, now_ns: int) -> list[str]:
 
 
 def _list_successors(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    survivors = _list_survivors(state, now_ns)
-    return [node for node in survivors if not eligibility.find_blocker(state, node, group, now_ns, TAKEOVER_IGNORES)]
+    servers = [node for node in _list_survivors(state, now_ns) if node in group.definition.prefer]
+    # A node that waits for this one's probe reports that it is not ready.
+    ignored = {Blocker.PEER_NOT_READY} if group.lifecycle.is_precautionary_stop else TAKEOVER_IGNORES
+    return [node for node in servers if not eligibility.find_blocker(state, node, group, now_ns, ignored)]
 
 
 # -- Choosing the fencer -----------------------------------------------------------------------------------------------

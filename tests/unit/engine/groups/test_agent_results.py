@@ -404,6 +404,27 @@ def test_hanging_probe_is_critical_until_a_stop_has_succeeded(config: ClusterCon
     assert c.operations == ["node2 stop db", "node1 start disk", "node1 start db"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("boot_s", "hosts"), [(40, ["node1"]), (3, [])])
+def test_broken_agent_on_a_standby_causes_one_watchdog_reset_when_a_start_waits(
+    boot_s: int, hosts: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hbcore.sim.cluster.machine.REBOOT_NS", boot_s * SECOND)
+    c = boot_with_watchdog()
+    c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
+    restart_hbcored(c.second)
+    c.run(25)
+    c.first.kernel.services.remove(DB)
+    c.run(15)
+    c.run(15, "group-stop")
+    assert "self-fencing" not in {entry.code for entry in c.world.log}
+    c.run(80, "group-start")
+    assert (c.counts["restarted by the watchdog"], c.hosts) == (1, hosts)
+    c.second.agents[DB] = AgentBehavior()
+    c.run(65)
+    assert c.hosts == ["node1"]
+
+
 def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config: ClusterConfig) -> None:
     c = Cluster(config).boot()
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
