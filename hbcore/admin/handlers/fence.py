@@ -225,6 +225,8 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
         editor.notes.append(make_absence_note(ControlError("fence-no-match", node=node), "hbcore.yaml"))
     elif len(matches) < len(entries):
         editor.notes.append(make_finding("warning", "fence-fallback-lost", node=node))
+    if config.storage_fenced_nodes and not editor.config.storage_fenced_nodes:
+        editor.notes.append(make_finding("warning", "fence-reservation-remains"))
     return _plan_with_protection(editor)
 
 

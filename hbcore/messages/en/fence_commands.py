@@ -91,6 +91,8 @@ MESSAGES: dict[str, str] = {
     "fence-agent-failed": "the agent failed: {error}",
     "fence-wrong-machine": "the device reports that {node} is off, but it is running. Check that the parameters "
     "select the right machine or outlet",
+    "fence-reservation-remains": "the disks stay reserved, so a node that loses its key can no longer write to them. "
+    "After this change, clear each disk with `sg_persist --out --clear --param-rk=KEY DISK`",
     "fence-not-on-peer": "{node} does not have this device in its configuration",
     "fence-added-unusable": "The device was saved, but the test failed, so fencing {node} may fail. Correct it with "
     "`hbctl fence add ... --replace`, or undo the change. {reason}",

@@ -15,8 +15,9 @@ from msgspec.structs import replace
 
 from hbcore.admin.change import changeset
 from hbcore.admin.dispatch import AdminContext, run_query
+from hbcore.admin.handlers.fence import plan_remove
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.fence import ListFenceDevices
+from hbcore.api.requests.fence import ListFenceDevices, RemoveFenceDevice
 from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.groups.blockers import DISK_LOCKED, SBD_STOPPED
@@ -62,6 +63,13 @@ def test_node_without_storage_fence_device_is_reported(tmp_path: Path) -> None:
     files = {**FILES, "hbcore.yaml": "schema: 1\nfencing: {node1: {agent: fence_scsi, devices: /dev/sda}}\n"}
     findings = run_query(ListFenceDevices(), AdminContext(config_dir=write_config(tmp_path, files))).findings
     assert "fence-storage-no-key" in {finding.code for finding in findings}
+
+
+def test_removal_of_the_last_device_warns_about_the_reservation(tmp_path: Path) -> None:
+    files = {**FILES, "hbcore.yaml": "schema: 1\nfencing:\n  node1: {agent: fence_scsi, devices: /dev/sda}\n"}
+    context = AdminContext(config_dir=write_config(tmp_path, files), local_only=True)
+    findings = plan_remove(RemoveFenceDevice(node="node1"), context).preview.findings
+    assert "fence-reservation-remains" in {finding.code for found in findings.values() for finding in found}
 
 
 def test_node_without_a_key_blocks_only_the_groups_with_storage(tmp_path: Path) -> None:
