@@ -144,6 +144,8 @@ class Pinger:
             raise LinkError("ping-failed", error=describe_os_error(error)) from error
         enable_packet_metadata(sock)
         enlarge_send_buffer(sock)
+        # Linux turns this on for ping sockets, so any user could bind the same identifier and take the replies.
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
         self._sock = sock
 
     @property

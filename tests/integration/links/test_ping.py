@@ -5,6 +5,7 @@ Both raw and unprivileged sockets are tested. A reply may count only once, and o
 
 from __future__ import annotations
 
+import errno
 import select
 import socket
 import struct
@@ -287,3 +288,15 @@ def test_targets_that_are_off_do_not_block_pings_to_the_others() -> None:
         pinger.send("10.0.0.4", 1)
     assert pinger.send(TARGET, 2)
     assert [reply.target for reply in receive_replies(pinger)] == [TARGET]
+
+
+@in_namespace
+def test_another_socket_cannot_take_the_replies() -> None:
+    a, _b = namespace_pair()
+    pinger = open_pinger(a, raw=False)
+    wait_until_reachable(pinger, TARGET)
+    with a, socket.socket(socket.AF_INET, socket.SOCK_DGRAM, socket.IPPROTO_ICMP) as thief:
+        local_address = Path("/proc/thread-self/net/icmp").read_text().splitlines()[1].split()[1]
+        with pytest.raises(OSError) as refusal:
+            thief.bind(("", int(local_address.partition(":")[2], 16)))
+    assert refusal.value.errno == errno.EADDRINUSE
