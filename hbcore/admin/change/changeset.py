@@ -34,6 +34,7 @@ from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
@@ -48,6 +49,7 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
+from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import has_same_resources, list_resource_keys
@@ -501,6 +503,8 @@ def prepare(
         _require_common_base(draft, rollout, head)
     if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
         draft = _add_other_versions(draft, head, policy, local_only=local_only)
+        if rollout is None and policy is not EditPolicy.FORCE and not draft.has_errors:
+            _require_no_lost_stop(draft)
     if draft.needs_commit or node_change is not None:
         draft.require_quorum()
     if rollout is None or node_change is not None or draft.has_errors:
@@ -576,6 +580,21 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     if not local_only and policy is not EditPolicy.FORCE:
         raise ControlError("change-outdated", node=node, newest=newest)
     return msgspec.structs.replace(draft, lost_number=newest)
+
+
+def _require_no_lost_stop(draft: Changeset) -> None:
+    """Refuse a local change that renames a group that is stopped or in maintenance, because the group would start.
+
+    Only a rollout carries overrides over to the new name. A stop for the shutdown of the cluster is meant to end.
+    """
+    held = {
+        override.subject
+        for override in node_state.peek(get_state_dir()).overrides
+        if override.kind in ("run", FROZEN_OVERRIDE) and override.value and override.reason != SUSPENSION_REASON
+    }
+    for name, old_name in draft.renamed_groups.items():
+        if old_name in held:
+            raise ControlError("change-would-start", group=old_name, name=name)
 
 
 def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

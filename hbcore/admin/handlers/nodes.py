@@ -137,6 +137,9 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
     edit = _build_edit(request, before)
     after = _apply_edit(before, edit, witness=isinstance(request, AddNode) and request.witness and bool(edit.add))
     if cluster is not None and edit != NodeEdit():
+        # A version carries one edit of the node list, so the peers could not also revert the pending one.
+        if revert != NodeEdit() and set(_list_nodes(after)) != set(_list_nodes(current)):
+            raise ControlError("node-change-pending", nodes=", ".join(_list_nodes(current)))
         _check_preconditions(cluster, edit)
     steps = list(_plan_steps(before, after, edit, revert)) if cluster else [(after, edit)]
     return _NodeListChange(current, after, edit, steps, cluster)

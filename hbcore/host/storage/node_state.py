@@ -68,13 +68,17 @@ def clear_overrides(directory: Path) -> None:
             save(directory, msgspec.structs.replace(stored, overrides=(), groups=groups))
 
 
+def peek(directory: Path) -> StoredState:
+    """Return the engine's stored state without changing the file. It is empty if the file cannot be read."""
+    try:
+        return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState) or StoredState()
+    except atomic_file.StateFileError:
+        return StoredState()
+
+
 def read_superseding_version(directory: Path) -> int:
     """Return the number of the newest configuration version that is known to change a group; 0 if there is none."""
-    try:
-        stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState) or StoredState()
-    except atomic_file.StateFileError:
-        return 0
-    return max((group.superseded_by for group in stored.groups), default=0)
+    return max((group.superseded_by for group in peek(directory).groups), default=0)
 
 
 def probe_write(directory: Path) -> None:

@@ -95,6 +95,8 @@ MESSAGES: dict[str, str] = {
     "node-name": "{text}",
     "node-list-mismatch": "the node list in ha.cf ({nodes}) differs from the running cluster's ({running}) by more "
     "than one change. Restore the running list in ha.cf and try again",
+    "node-change-pending": "the node list in ha.cf ({nodes}) has not been loaded. First repeat that change, or revert "
+    "it with `hbctl node cancel`",
     "node-lost-during-change": "{node} is down, and may still have the old node list. If it does "
     "not rejoin, run `hbctl config copy {node}` and restart hbcored on it",
     "node-change-rolled-back": "the change to the node list was rolled back: {reason}",

@@ -186,3 +186,15 @@ def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted()
         for command in ("group add db::second", "group delete db::second"):
             run(c, "node1", command)
             assert c.run("node1", "cat", "/var/log/data-first").out == "kept\n"
+
+
+@pytest.mark.slow
+def test_local_rename_starts_a_stopped_group_only_if_forced() -> None:
+    with start_pair() as c:
+        assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
+        config = c.directory("node1", "config")
+        for file in (config / "haresources", config / "hbcore.yaml"):
+            write_file(file, file.read_text().replace(VIP, SECOND))
+        assert "change-would-start" in c.hbctl("node1", "config", "apply", "--local", "--yes", "--json").out
+        run(c, "node1", "config apply --local --force")
+        until(lambda: list_running(c) == ["node1 old"], 30)

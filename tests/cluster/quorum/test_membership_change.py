@@ -153,3 +153,18 @@ def test_node_add_continues_when_a_node_dies_after_the_first_commit(c: Cluster) 
     c.start("node4")
     wait_members(c, "node1", "node2", "node4")
     c.wait_served(by="node1")
+
+
+@pytest.mark.slow
+def test_add_that_was_never_loaded_must_be_canceled_before_a_removal(c: Cluster) -> None:
+    write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
+    c.start(*NODES[:3])
+    wait_members(c, *NODES[:3])
+    assert c.hbctl("node3", "cluster", "stop").code == 0
+    for node in NODES[:2]:  # a daemon that has not met node3 loads no list that contains it
+        assert c.hbctl(node, "system", "reload").code == 0
+    assert c.hbctl("node1", "node", "add", "node4", "--no-copy", "--local", "--yes").code == 0
+    assert "node-change-pending" in c.hbctl("node1", "node", "remove", "node3", "--yes", "--json").out
+    change_membership(c, "node1", "cancel")
+    change_membership(c, "node1", "remove", "node3")
+    assert [c.status(node)["quorum"]["mode"] for node in NODES[:2]] == ["two-node", "two-node"]
