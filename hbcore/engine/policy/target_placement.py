@@ -198,6 +198,7 @@ def _list_lifted(state: EngineState, group: Group, node: str, now_ns: int, assum
 
 
 def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assumptions) -> NodeOptions:
+    """Return the nodes that suit the group. Its own health and failures count first, then those of its dependents."""
     if override := state.maintenance_of(group.name):
         return NodeOptions("" if override.owner in assumed.lost else override.owner)
     if not state.is_enabled(group.name):
@@ -215,21 +216,20 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
     may_stay = bool(holder) and _may_stay(state, group, holder, now_ns, assumed, is_active=bool(location))
     if group.definition.runs_with:  # its primary decides, whatever this group's health
         return NodeOptions(location, (holder, *others) if may_stay else tuple(others))
-    drawbacks = {node: _list_drawbacks(state, group, node, assumed) for node in others}
+
     if may_stay and _is_less_healthy(state, group, holder, others, is_active=bool(location)):
         may_stay = False
-    if may_stay:
-        others = [node for node in others if not any(drawbacks[node])]
-    else:  # it takes the best that there is
-        others = [node for node in others if drawbacks[node] == min(drawbacks.values())]
+    others = _filter_by_drawbacks(state, group, others, assumed, may_stay=may_stay)
+
     if others and (losses := influence.estimate_losses(state, group, location, assumed.cleared)):
-        least = min(losses[node] for node in others)
-        others = [node for node in others if losses[node] == least]
-        own = losses.get(holder, least)
-        if least < own:
+        loss_elsewhere = min(losses[node] for node in others)
+        loss_on_holder = losses.get(holder, loss_elsewhere)
+        others = [node for node in others if losses[node] == loss_elsewhere]
+        if loss_elsewhere < loss_on_holder:
             may_stay = False
-        elif may_stay and least.total and not (least == own and state.is_move_pending(group)):
-            others = []  # only an operator moves it between nodes that are equally bad
+        if may_stay and not _dependents_allow_move(state, group, loss_on_holder, loss_elsewhere):
+            others = []
+
     if not may_stay:
         wanted = [node for node in list_wanted_nodes(state, group, "", assumed) if node in others]
         return NodeOptions(location, tuple(others), tuple(wanted))
@@ -273,6 +273,25 @@ def _is_less_healthy(state: EngineState, group: Group, holder: str, others: list
     own = health.node_health(state, group, holder)
     is_unhealthy = own is CheckHealth.FAILING if is_active else own is not CheckHealth.PASSING
     return is_unhealthy and any(health.is_healthy(state, group, node) for node in others)
+
+
+def _dependents_allow_move(
+    state: EngineState, group: Group, before: influence.DependentLoss, after: influence.DependentLoss
+) -> bool:
+    """True if every dependent could run after the move, or if an operator has requested it and it is no worse."""
+    if after.total == 0:
+        return True
+    return state.is_move_pending(group) and after <= before
+
+
+def _filter_by_drawbacks(
+    state: EngineState, group: Group, nodes: list[str], assumed: Assumptions, *, may_stay: bool
+) -> list[str]:
+    """Return the nodes without a drawback or, for a group that cannot stay where it is, the best that there are."""
+    drawbacks = {node: _list_drawbacks(state, group, node, assumed) for node in nodes}
+    if may_stay:
+        return [node for node in nodes if not any(drawbacks[node])]
+    return [node for node in nodes if drawbacks[node] == min(drawbacks.values())]
 
 
 def _list_drawbacks(state: EngineState, group: Group, node: str, assumed: Assumptions) -> tuple[bool, bool]:
