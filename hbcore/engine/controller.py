@@ -32,9 +32,18 @@ from hbcore.engine.groups.lifecycle import (
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, restart
-from hbcore.engine.policy import delayed_takeover, eligibility, fencing, health, maintenance, majority, two_node
+from hbcore.engine.policy import (
+    delayed_takeover,
+    eligibility,
+    fencing,
+    health,
+    influence,
+    maintenance,
+    majority,
+    two_node,
+)
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
-from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement, must_leave_for_agent
+from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement, is_faulty_dependent, must_leave_for_agent
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND
@@ -85,8 +94,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
             return
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
-    # If its failures expired, a dependent that runs nowhere would move its primary from node to node forever.
-    group.lifecycle.expire_failure(now_ns, restarts_timeout=_is_waiting_dependent(state, group, now_ns))
+    group.lifecycle.expire_failure(now_ns, restarts_timeout=influence.must_keep_failure(state, group, now_ns))
     if group.ownership.declined_start and state.running_node(group.name, now_ns):
         group.ownership.declined_start = False
     _conclude_move(state, group, now_ns)
@@ -126,15 +134,8 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
             assert_never(verdict)
 
 
-def _is_waiting_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group should be running with another, but runs nowhere."""
-    if not group.definition.runs_with:
-        return False
-    return state.is_enabled(group.name) and not state.running_node(group.name, now_ns)
-
-
 def _update_fault(state: EngineState, group: Group, now_ns: int) -> None:
-    if not group.definition.runs_with or not eligibility.is_barred_by_fault(state, group, now_ns):
+    if not is_faulty_dependent(state, group, now_ns):
         group.fault_since_ns = 0
     elif not group.fault_since_ns:
         group.fault_since_ns = now_ns

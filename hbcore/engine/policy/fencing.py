@@ -24,7 +24,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, eligibility, replication
+from hbcore.engine.policy import clearance, eligibility, influence, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
 from hbcore.engine.state import (
@@ -255,7 +255,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
     elif state.has_grace_expired(peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
-    if cause is None or not _is_wanted_here(state, group, now_ns):
+    if cause is None or not _is_wanted_here(state, peer, group, now_ns):
         return None
     # This node could not start the group either. Of two copies that do not stop, however, one must go.
     if group.lifecycle.is_precautionary_stop or (
@@ -266,12 +266,23 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
 
 
-def _is_wanted_here(state: EngineState, group: Group, now_ns: int) -> bool:
+def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if this node could run the group or, for a removed one, a group that waits for its resources."""
     groups = _list_waiting_groups(state, group)
-    return any(
-        not eligibility.find_local_blocker(state, other, now_ns, ignore=NOT_STOPPED_BLOCKERS) for other in groups
-    )
+    ignored = set(NOT_STOPPED_BLOCKERS)
+    if _is_blocked_beside_primary(state, peer, group, now_ns):
+        ignored.add(Blocker.TOGETHER)
+    return any(not eligibility.find_local_blocker(state, other, now_ns, ignored) for other in groups)
+
+
+def _is_blocked_beside_primary(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has failed to stop a dependent, and fencing it would also move the groups that it runs with."""
+    report = peer.group_report(group.wire_id)
+    if not group.definition.runs_with or report is None or not report.is_blocked:
+        return False
+    if any(primary.definition.takeover_delay_ns for primary in influence.list_primaries(state, group)):
+        return False
+    return all(state.running_node(name, now_ns) == peer.name for name in group.definition.runs_with)
 
 
 def _list_waiting_groups(state: EngineState, group: Group) -> list[Group]:
@@ -445,7 +456,9 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     A node that begins fencing sets the override `FENCING_OVERRIDE`, and the others then wait for its result.
     """
     # A node that waits for this very fencing reports that it is not ready.
-    ignored = (Blocker.PEER_NOT_READY,)
+    ignored = {Blocker.PEER_NOT_READY}
+    if any(_is_blocked_beside_primary(state, peer, group, now_ns) for group in groups):
+        ignored.add(Blocker.TOGETHER)
     nodes_ahead = sum(
         any(
             name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)

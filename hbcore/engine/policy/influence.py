@@ -14,7 +14,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import health
 from hbcore.engine.state import EngineState
-from hbcore.model.heartbeat import GroupRunState, OwnershipState
+from hbcore.model.config import AllFail
+from hbcore.model.heartbeat import CheckHealth, GroupRunState, OwnershipState
 
 
 class DependentLoss(NamedTuple):
@@ -25,17 +26,39 @@ class DependentLoss(NamedTuple):
 
 
 def list_dependents(state: EngineState, group: Group) -> list[Group]:
-    """Return the groups that run with this one, directly or not, unless an operator has stopped them."""
+    """Return the groups that run with this one, directly or not, and that have an influence on its placement."""
     found: dict[str, Group] = {}
     pending = [group.name]
     while pending:
         for name in state.constraint_index.dependents.get(pending.pop(), ()):
             dependent = state.groups[name]
-            if name in found or not state.is_enabled(name):
+            if name in found or not _has_influence(state, dependent):
                 continue
             found[name] = dependent
             pending.append(name)
     return list(found.values())
+
+
+def list_primaries(state: EngineState, group: Group) -> list[Group]:
+    """Return the group at the end of each chain of `runs_with`. A group without that option is its own primary."""
+    if not group.definition.runs_with:
+        return [group]
+    return [primary for name in group.definition.runs_with for primary in list_primaries(state, state.groups[name])]
+
+
+def must_keep_failure(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a dependent's failure here must not expire, because it or another dependent of its primary runs nowhere.
+
+    The primary would otherwise move from node to node forever, in search of one that can run them all.
+    """
+    has_failure = group.lifecycle.failed or group.lifecycle.failed_earlier
+    if not has_failure or not group.definition.runs_with or not _has_influence(state, group):
+        return False
+    return any(
+        not state.running_node(dependent.name, now_ns)
+        for primary in list_primaries(state, group)
+        for dependent in list_dependents(state, primary)
+    )
 
 
 def estimate_losses(
@@ -63,13 +86,13 @@ def estimate_losses(
     losses = {}
     for node in group.definition.prefer:
         may_retry = node in (location, requested)
-        faulty = {other.name for other in dependents if _is_faulty(state, other, node)}
-        failed = {
-            other.name
+        faulty = [other for other in dependents if _is_faulty(state, other, node)]
+        failed = [
+            other
             for other in dependents
             if other.name not in cleared and _has_failed(state, other, node, may_retry=may_retry)
-        }
-        losses[node] = DependentLoss(len(faulty | failed), len(faulty))
+        ]
+        losses[node] = DependentLoss(_count_lost(state, faulty + failed), _count_lost(state, faulty))
     return losses
 
 
@@ -80,15 +103,16 @@ def is_avoided(state: EngineState, group: Group, node: str, location: str) -> bo
 
 
 def is_report_pending(state: EngineState, group: Group, node: str) -> bool:
-    """True while a dependent is probed, claimed or frozen on the peer `node`, which then omits an earlier failure."""
-    reports = (state.peers[node].group_report(dependent.wire_id) for dependent in list_dependents(state, group))
-    return any(
-        report is None
-        or report.frozen
-        or report.state is GroupRunState.UNKNOWN
-        or report.ownership is OwnershipState.CLAIMS
-        for report in reports
-    )
+    """True while the reports of the peer `node` may omit a dependent's earlier failure or its fault."""
+    for dependent in list_dependents(state, group):
+        report = state.peers[node].group_report(dependent.wire_id)
+        if report is None or report.frozen:
+            return True
+        if report.state is GroupRunState.UNKNOWN or report.ownership is OwnershipState.CLAIMS:
+            return True
+        if dependent.definition.all_fail is AllFail.STOP and report.health is CheckHealth.UNKNOWN:
+            return True
+    return False
 
 
 def has_failed_dependent(state: EngineState, group: Group) -> bool:
@@ -108,6 +132,19 @@ def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) 
         if now_ns - max(other.fault_since_ns, ready_ns) >= state.lease.grace_ns:
             return True
     return False
+
+
+def _has_influence(state: EngineState, dependent: Group) -> bool:
+    """False if an operator has stopped the dependent, or if its primaries could leave for different nodes."""
+    if not state.is_enabled(dependent.name):
+        return False
+    first, *others = list_primaries(state, dependent)
+    return all(state.rank_nodes(other) == state.rank_nodes(first) for other in others)
+
+
+def _count_lost(state: EngineState, barred: list[Group]) -> int:
+    """Return the number of groups that are in `barred`, or that cannot run without one of those."""
+    return len({lost.name for group in barred for lost in (group, *list_dependents(state, group))})
 
 
 def _is_faulty(state: EngineState, group: Group, node: str) -> bool:

@@ -85,13 +85,28 @@ def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource has lost its agent. Its stop will fail, so an exclusive group needs fencing to move."""
-    if group.environment.problem != SCRIPT_MISSING:
-        return False
-    if not any(entry.has_lost_agent(now_ns) for entry in group.lifecycle.resources):
+    if not _has_lost_agent(group, now_ns):
         return False
     if group.exclusive:
         return fencing.can_fence_this_node(state, group, now_ns)
     return bool(_choose_successor(state, group, now_ns))
+
+
+def is_faulty_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group runs with another, and a fault of this node is a reason for both to leave it."""
+    if not group.definition.runs_with:
+        return False
+    if eligibility.is_barred_by_fault(state, group, now_ns):
+        return True
+    if not _has_lost_agent(group, now_ns):
+        return False
+    return not group.exclusive or fencing.can_fence_this_node(state, group, now_ns)
+
+
+def _has_lost_agent(group: Group, now_ns: int) -> bool:
+    if group.environment.problem != SCRIPT_MISSING:
+        return False
+    return any(entry.has_lost_agent(now_ns) for entry in group.lifecycle.resources)
 
 
 def _choose_successor(state: EngineState, group: Group, now_ns: int) -> str:

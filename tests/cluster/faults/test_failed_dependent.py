@@ -12,22 +12,26 @@ from tests.support.cluster.queries import until, write_file
 pytestmark = pytest.mark.slow
 
 APP = "192.168.100.111"
+YAML = f"profile: vm\ngroups:\n  {APP}: {{runs_with: {VIP}}}\n"
 APP_SCRIPT = SERVICE_SCRIPT.replace(
     "start)\n", "start)\n    [ ! -e /var/log/broken ] || { echo >>/var/log/broken; exit 1; }\n"
 )
 
 
+def start_both_groups(c: DatabaseCluster) -> None:
+    for node in c.nodes:
+        config = c.directory(node, "config")
+        write_file(config / "haresources", f"node1 {VIP}/24 db\nnode1 {APP}/24 proxy\n")
+        write_file(config / "resource.d/proxy", APP_SCRIPT, 0o755)
+    c.start()
+    c.wait_healthy()
+    c.wait_serving("node1")
+
+
 @pytest.mark.parametrize("topology", [PAIR, THREE_NODES], ids=lambda topology: topology.name)
 def test_database_goes_to_the_node_that_can_run_its_dependent(topology: Topology) -> None:
-    yaml = f"profile: vm\ngroups:\n  {APP}: {{runs_with: {VIP}}}\n"
-    with DatabaseCluster(topology, yaml=yaml) as c:
-        for node in c.nodes:
-            config = c.directory(node, "config")
-            write_file(config / "haresources", f"node1 {VIP}/24 db\nnode1 {APP}/24 proxy\n")
-            write_file(config / "resource.d/proxy", APP_SCRIPT, 0o755)
-        c.start()
-        c.wait_healthy()
-        c.wait_serving("node1")
+    with DatabaseCluster(topology, yaml=YAML) as c:
+        start_both_groups(c)
         earlier = len(c.starts())
         last = c.servers[-1]
         for node in c.servers:
@@ -49,3 +53,20 @@ def test_database_goes_to_the_node_that_can_run_its_dependent(topology: Topology
         c.wait_healthy()
         assert c.starts()[earlier:] == [*c.servers[1:], "node1"]
         assert c.fence_count() == 0
+
+
+@pytest.mark.parametrize("fault", ["failed-stop", "lost-agent"])
+def test_dependent_that_cannot_be_stopped_fails_over_with_the_database(fault: str) -> None:
+    yaml = f"profile: vm\ngroups:\n  {VIP}: {{failback: manual}}\n  {APP}: {{runs_with: {VIP}, exclusive: true}}\n"
+    with DatabaseCluster(PAIR, yaml=yaml) as c:
+        start_both_groups(c)
+        written = len(c.read_logs("proxy.ledger", ["node2"]))
+        if fault == "failed-stop":
+            c.configure("node1", "proxy-stop-fails")
+            c.hbctl("node2", "group", "restart", APP, "--yes")
+        else:
+            (c.directory("node1", "config") / "resource.d/proxy").unlink()
+        until(lambda: len(c.read_logs("proxy.ledger", ["node2"])) > written, 150)
+        c.wait_serving("node2")
+        assert c.starts() == ["node1", "node2"]
+        assert c.fence_count() == 1

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import SECOND, GroupDef, Resource, ResourcePolicy
+from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, GroupDef, Resource, ResourcePolicy
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
-from tests.support.sim.configs import build_cluster
+from tests.support.sim.configs import build_cluster, with_fence_devices
 from tests.support.sim.placement_cases import get_engine
 
 DB, APP = "httpd0", "httpd1"
+THIRD = "httpd2"
 FAILURE_TIMEOUT_S = 40
 FAILS_TO_START = AgentBehavior(failing=frozenset({"start"}))
 KEEPS_DYING = AgentBehavior(lifetime_ns=3 * SECOND)
@@ -22,16 +25,25 @@ every_failure = pytest.mark.parametrize("behavior", [FAILS_TO_START, KEEPS_DYING
 
 
 class ColocatedGroups:
-    """Two exclusive groups that run on node1, and fail back to it. APP runs with DB."""
+    """Two exclusive groups that run on node1, and fail back to it. APP runs with DB.
 
-    def __init__(self, nodes: int, witnesses: int) -> None:
-        config = build_cluster(nodes, 2, witnesses)
+    `options` changes fields of `GroupDef`, by group name. An entry for THIRD adds that group.
+    """
+
+    def __init__(
+        self, nodes: int, witnesses: int, options: dict[str, dict[str, Any]] | None = None, *, fencing: bool = False
+    ) -> None:
+        options = options or {}
+        config = build_cluster(nodes, 3 if THIRD in options else 2, witnesses)
+        if fencing:
+            config = with_fence_devices(config)
         policy = ResourcePolicy(restarts=1, monitor_ns=SECOND, failure_timeout_ns=FAILURE_TIMEOUT_S * SECOND)
         groups = []
         for group in config.groups:
             resources = (group.resources[0], Resource(group.name, "script", group.name, policy=policy))
             runs_with = (DB,) if group.name == APP else ()
-            groups.append(GroupDef(group.name, group.prefer, resources, True, failback=True, runs_with=runs_with))
+            definition = GroupDef(group.name, group.prefer, resources, True, failback=True, runs_with=runs_with)
+            groups.append(replace(definition, **options.get(group.name, {})))
         self.servers = config.resource_nodes
         self.checker = MajorityChecker()
         self.world = SimWorld(replace(config, groups=tuple(groups), timing=PROFILES["wan"]), self.checker)
@@ -54,11 +66,11 @@ class ColocatedGroups:
         assert self.checker.violations == []
         return self.locate(DB), self.locate(APP)
 
-    def set_behavior(self, behavior: AgentBehavior, *nodes: str) -> None:
-        """Change the agent of APP on the nodes, and kill its service there."""
+    def set_behavior(self, behavior: AgentBehavior, *nodes: str, group: str = APP) -> None:
+        """Change the group's agent on the nodes, and kill its service there."""
         for node in nodes:
-            self.nodes[node].agents[APP, APP] = behavior
-            self.nodes[node].kernel.services.discard((APP, APP))
+            self.nodes[node].agents[group, group] = behavior
+            self.nodes[node].kernel.services.discard((group, group))
 
     def set_problem(self, node: str, problem: str) -> None:
         self.nodes[node].host_problems[APP] = problem
@@ -176,3 +188,71 @@ def test_failover_skips_a_node_that_cannot_run_the_dependent() -> None:
     sim.command("standby", "", "node1")
     assert sim.run(15) == ("node3", "node3")
     assert sim.visited == ["node1", "node3"]
+
+
+@pytest.mark.parametrize("nodes", [2, pytest.param(3, marks=pytest.mark.slow)])
+def test_failed_stop_of_a_dependent_ends_in_fencing(nodes: int) -> None:
+    sim = ColocatedGroups(nodes, 0, fencing=True)
+    sim.set_behavior(AgentBehavior(failing=frozenset({"start", "stop"})), "node1")
+    assert sim.run(40) == ("node2", "node2")
+
+
+def test_failed_stop_of_a_dependent_spares_a_primary_with_delayed_failover() -> None:
+    sim = ColocatedGroups(2, 0, {DB: {"takeover_delay_ns": 600 * SECOND}}, fencing=True)
+    sim.set_behavior(AgentBehavior(failing=frozenset({"start", "stop"})), "node1")
+    assert sim.run(30) == ("node1", "")
+    assert sim.visited == ["node1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("exclusive", "fencing", "expected"),
+    [(False, False, ("node2", "node2")), (True, True, ("node2", "node2")), (True, False, ("node1", ""))],
+)
+def test_lost_agent_moves_the_primary_if_the_dependent_can_follow(
+    exclusive: bool, fencing: bool, expected: tuple[str, str]
+) -> None:
+    sim = ColocatedGroups(2, 0, {APP: {"exclusive": exclusive}}, fencing=fencing)
+    sim.set_behavior(AgentBehavior(is_missing=True), "node1")
+    sim.set_problem("node1", "script-missing-here")
+    assert sim.run(55) == ("node1", "")
+    assert sim.run(55) == expected
+
+
+def test_dependents_that_fail_on_different_nodes_do_not_take_turns() -> None:
+    sim = ColocatedGroups(2, 0, {THIRD: {"runs_with": (DB,)}})
+    sim.set_behavior(FAILS_TO_START, "node1")
+    sim.set_behavior(FAILS_TO_START, "node2", group=THIRD)
+    sim.run(2 * FAILURE_TIMEOUT_S)
+    assert sim.visited == ["node1", "node2"]
+
+
+def test_chain_returns_to_the_node_that_runs_most_of_it() -> None:
+    sim = ColocatedGroups(2, 0, {THIRD: {"runs_with": (APP,)}})
+    sim.set_behavior(FAILS_TO_START, "node1", group=THIRD)
+    sim.set_behavior(FAILS_TO_START, "node2")
+    assert sim.run(2 * FAILURE_TIMEOUT_S) == ("node1", "node1")
+    assert sim.visited == ["node1", "node2", "node1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("prefer", "expected"), [(("node1", "node3", "node2"), "node1"), (("node1", "node2", "node3"), "node2")]
+)
+def test_failure_does_not_separate_two_primaries(prefer: tuple[str, ...], expected: str) -> None:
+    sim = ColocatedGroups(3, 0, {APP: {"runs_with": (DB, THIRD)}, THIRD: {"prefer": prefer}})
+    sim.set_behavior(FAILS_TO_START, "node1")
+    sim.run(3)
+    sim.set_behavior(AgentBehavior(), "node1")
+    assert sim.run(20) == (expected, expected)
+
+
+def test_failback_waits_for_the_mandatory_check_of_a_dependent() -> None:
+    check = CheckDef("backend", CheckKind.TCP, "192.0.2.1:80")
+    sim = ColocatedGroups(2, 0, {APP: {"checks": (check,), "all_fail": AllFail.STOP}})
+    node = sim.nodes["node1"]
+    node.failing_checks.add(check.name)
+    assert sim.run(30) == ("node2", "node2")
+    node.checker_down = True
+    node.kill_daemon()
+    assert sim.run(45) == ("node2", "node2")
