@@ -437,6 +437,8 @@ class ResourceRunner:
         timeout_ns = request.timeout_ns
         key = _get_service_key(resource)
         env = {**self._environment, **variables}
+        with contextlib.suppress(OSError):  # in case it was deleted; an agent that needs it reports a failure
+            self.scratch_dir.mkdir(mode=0o700)
         run = prepare_run(
             agent, resource, operation, timeout_ns, env, self.scratch_dir, self._paths, request.interval_ns
         )

@@ -234,3 +234,10 @@ async def test_agent_gets_the_interval_of_a_recurring_monitor(site: AgentSandbox
     site.agent("tells", '#!/bin/sh\n[ "$OCF_RESKEY_CRM_meta_interval" = 2000 ]\n')
     result = await site.runner().run(1, echo_resource(), "status", TIMEOUT_NS, interval_ns=2 * SECOND)
     assert result.outcome is OperationOutcome.RUNNING
+
+
+async def test_deleted_scratch_directory_is_created_again(site: AgentSandbox) -> None:
+    site.agent("tells", '#!/bin/sh\ntouch "$HA_RSCTMP/state"\n')
+    runner = site.runner()
+    runner.scratch_dir.rmdir()
+    assert (await runner.run(1, echo_resource(), "start", TIMEOUT_NS)).outcome is OperationOutcome.OK
