@@ -1,11 +1,10 @@
-"""Start, stop and query systemd units over the system bus (org.freedesktop.systemd1(5)).
+"""Start, stop and query systemd units over D-Bus (org.freedesktop.systemd1(5)).
 
 Before a unit is started, or once it is found running, a drop-in puts it under the cluster's control. The drop-in
 disables automatic restarts, and makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop
 resources in group order (systemd.unit(5), Before=). It is removed when the unit is no longer a resource.
 
-The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has
-processes. A D-Bus signal is accepted only from systemd, because any local user can send signals on the system bus.
+The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has processes.
 """
 
 from __future__ import annotations
@@ -17,20 +16,19 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from dbus_fast import BusType, Message, MessageType
-from dbus_fast.aio import MessageBus
+from dbus_fast import Message
 from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME
 from hbcore.agents.ocf import ACTIONS
 from hbcore.agents.output import summarize_output
+from hbcore.agents.systemd_socket import SOCKET_PATH, run_request
 from hbcore.model.events import OperationOutcome
 
 SYSTEMD_NAME = "org.freedesktop.systemd1"
 MANAGER_INTERFACE = f"{SYSTEMD_NAME}.Manager"
 MANAGER_PATH = "/org/freedesktop/systemd1"
-DBUS_NAME = "org.freedesktop.DBus"  # the bus daemon; no client can send under this name
 DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, monitors and stops this unit.
 [Unit]
 Before=hbcored.service
@@ -41,7 +39,6 @@ Restart=no
 HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
 PENDING_POLL_S = 0.2
-MAX_JOB_RESULTS = 64  # results are buffered, because JobRemoved can be processed before the job's path is known
 
 NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
 SURVIVOR_CODES = ("unit-hangs", "unit-survives")  # systemd considers the unit stopped, but its service may be running
@@ -53,20 +50,20 @@ UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, message co
 
 
 class SystemdDriver:
-    """A D-Bus client of systemd that connects on first use, and reconnects if the connection is lost."""
+    """The operations on systemd units."""
 
     def __init__(
         self,
-        bus_address: str | None = None,
+        socket_path: Path = SOCKET_PATH,
         drop_in_dir: Path = DROP_IN_DIR,
         run_query: QueryRunner | None = None,
         *,
         adopts_units: bool = True,
     ) -> None:
-        """Create a driver that is not connected yet.
+        """Create a driver.
 
         Args:
-            bus_address: The D-Bus address, or None for the system bus.
+            socket_path: systemd's private socket.
             drop_in_dir: The unit directory in which drop-ins are installed.
             run_query: Runs a read-only command and returns its output. It is used to quote a failed unit's journal;
                 None disables that.
@@ -74,18 +71,14 @@ class SystemdDriver:
                 health check.
         """
         self._adopts_units = adopts_units
-        self._address = bus_address
+        self._socket_path = socket_path
         self._drop_in_dir = drop_in_dir
         self._run_query = run_query
-        self._bus: MessageBus | None = None
-        self._systemd_sender = ""  # systemd's current unique bus name, or "" if it has none
-        self._connect_lock = asyncio.Lock()
-        self._job_results: dict[str, asyncio.Future[str]] = {}
 
     async def run(self, unit: str, operation: str, timeout_s: float, *, is_exclusive: bool = True) -> UnitResult:
         """Run "start", "stop" or "status" on a unit, with the outcomes of `ResourceRunner.run`.
 
-        Timeouts and bus errors are reported in the result, not raised. The processes that a failed unit leaves behind
+        Timeouts and errors are reported in the result, not raised. The processes that a failed unit leaves behind
         matter only if its group `is_exclusive`, or if they hang.
         """
         handlers: dict[str, Callable[[str, bool], Awaitable[UnitResult]]] = {
@@ -131,11 +124,6 @@ class SystemdDriver:
                 (self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME).unlink()
         with contextlib.suppress(DBusError, OSError, EOFError):
             await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
-
-    def close(self) -> None:
-        if self._bus is not None:
-            self._bus.disconnect()
-            self._bus = None
 
     # -- Operations ----------------------------------------------------------------------------------------------------
 
@@ -233,11 +221,8 @@ class SystemdDriver:
         """Queue a job, replacing any conflicting one, and wait for it to finish."""
         mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
         queued_at = time.time()
-        (job,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, mode])
-        try:
-            result = await self._get_job_future(job)
-        finally:
-            self._job_results.pop(job, None)
+        request = Message(SYSTEMD_NAME, MANAGER_PATH, MANAGER_INTERFACE, method, signature="ss", body=[unit, mode])
+        result = await run_request(self._socket_path, lambda connection: connection.run_job(request))
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
@@ -288,73 +273,9 @@ class SystemdDriver:
     # -- D-Bus ---------------------------------------------------------------------------------------------------------
 
     async def _call(self, path: str, interface: str, member: str, signature: str, body: list[object]) -> list[Any]:
-        """Call a method of systemd, and return the values in the reply.
-
-        Raises:
-            DBusError: The reply is an error.
-            OSError: The bus is unreachable.
-            EOFError: The connection was closed.
-        """
-        bus = await self._ensure_connected()
-        request = Message(
-            destination=SYSTEMD_NAME, path=path, interface=interface, member=member, signature=signature, body=body
-        )
-        reply = await bus.call(request)
-        if reply is None:
-            raise EOFError
-        if reply.message_type is MessageType.ERROR:
-            raise DBusError(str(reply.error_name), str(reply.body[0]) if reply.body else str(reply.error_name))
-        return list(reply.body)
-
-    async def _ensure_connected(self) -> MessageBus:
-        async with self._connect_lock:
-            if self._bus is not None and self._bus.connected:
-                return self._bus
-            bus = await MessageBus(bus_address=self._address, bus_type=BusType.SYSTEM).connect()
-            self._systemd_sender = ""
-            bus.add_message_handler(self._on_message)
-            for rule in (
-                f"type='signal',sender='{SYSTEMD_NAME}',interface='{MANAGER_INTERFACE}',member='JobRemoved',path='{MANAGER_PATH}'",
-                f"type='signal',sender='{DBUS_NAME}',interface='{DBUS_NAME}',member='NameOwnerChanged',arg0='{SYSTEMD_NAME}'",
-            ):
-                await _call_bus(bus, "AddMatch", rule)
-            reply = await _call_bus(bus, "GetNameOwner", SYSTEMD_NAME)
-            if reply.message_type is MessageType.METHOD_RETURN:  # a NameOwnerChanged received meanwhile is newer
-                self._systemd_sender = self._systemd_sender or str(reply.body[0])
-            self._bus = bus
-        await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Subscribe", "", [])
-        return bus
-
-    def _on_message(self, message: Message) -> None:
-        """Handle JobRemoved and NameOwnerChanged signals.
-
-        The sender must be checked here: match rules filter only broadcasts, and any client can address this connection.
-        """
-        if message.message_type is not MessageType.SIGNAL:
-            return
-        if (message.sender, message.member, message.signature) == (DBUS_NAME, "NameOwnerChanged", "sss"):
-            name, _, owner = message.body
-            if name == SYSTEMD_NAME:  # its unique name changes with `systemctl daemon-reexec`
-                self._systemd_sender = str(owner)
-        elif (message.sender, message.member, message.signature) == (self._systemd_sender, "JobRemoved", "uoss"):
-            _, job, _, result = message.body
-            future = self._get_job_future(job)
-            if not future.done():
-                future.set_result(str(result))
-
-    def _get_job_future(self, job: str) -> asyncio.Future[str]:
-        """Return the future for a systemd job's result, creating it if necessary.
-
-        The result may arrive before anyone waits for it. The results of other clients' jobs are never collected, so the
-        oldest are discarded at MAX_JOB_RESULTS.
-        """
-        if job not in self._job_results:
-            while len(self._job_results) >= MAX_JOB_RESULTS and (
-                oldest_done := next((j for j, e in self._job_results.items() if e.done()), "")
-            ):
-                del self._job_results[oldest_done]
-            self._job_results[job] = asyncio.get_running_loop().create_future()
-        return self._job_results[job]
+        """Call a method of systemd, and return the values in the reply. See `run_request` for the errors."""
+        request = Message(SYSTEMD_NAME, path, interface, member, signature=signature, body=body)
+        return await run_request(self._socket_path, lambda connection: connection.call(request))
 
 
 async def _select_hung(pids: Iterable[int]) -> list[int]:
@@ -363,19 +284,3 @@ async def _select_hung(pids: Iterable[int]) -> list[int]:
     if blocked:
         await asyncio.sleep(HANG_CONFIRM_S)
     return list(filter(orphans.is_uninterruptible, blocked))
-
-
-async def _call_bus(bus: MessageBus, member: str, argument: str) -> Message:
-    """Call a method of the bus daemon with one string argument. Raise EOFError if the connection was closed."""
-    request = Message(
-        destination=DBUS_NAME,
-        path="/org/freedesktop/DBus",
-        interface=DBUS_NAME,
-        member=member,
-        signature="s",
-        body=[argument],
-    )
-    reply = await bus.call(request)
-    if reply is None:
-        raise EOFError
-    return reply

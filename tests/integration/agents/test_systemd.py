@@ -1,4 +1,4 @@
-"""Test `SystemdDriver` over a real D-Bus daemon. Systemd is not PID 1 here, so a fake implements its interface."""
+"""Test `SystemdDriver`. Systemd is not PID 1 here, so a fake implements its interface."""
 
 from __future__ import annotations
 
@@ -7,17 +7,14 @@ import os
 from pathlib import Path
 
 import pytest
-from dbus_fast import Message, Variant
-from dbus_fast.aio import MessageBus
+from dbus_fast import Variant
 
 from hbcore.agents.lookup import DROP_IN_NAME
-from hbcore.agents.systemd import DBUS_NAME, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
+from hbcore.agents.systemd import MANAGER_PATH, SystemdDriver
 from hbcore.model.events import OperationOutcome
-from tests.support.agents.fake_systemd import UNIT, FakeSystemd, address, job_removed_signal, there, units
+from tests.support.agents.fake_systemd import UNIT, FakeSystemd, address, there, units
 
 __all__ = ["address", "there", "units"]  # fixtures
-
-pytestmark = pytest.mark.needs("dbus-daemon")
 
 
 @pytest.mark.parametrize("early", [False, True])
@@ -48,46 +45,23 @@ async def test_job_timeout_has_unknown_outcome(units: SystemdDriver, there: Fake
         assert (outcome, code, args["seconds"]) == (OperationOutcome.UNKNOWN, "unit-timeout", "0.2")
 
 
-async def test_job_completion_forged_by_another_bus_client_is_ignored(
-    units: SystemdDriver, there: FakeSystemd, address: str
-) -> None:
-    there.state, there.job_result = "active", ""
-    stop = asyncio.create_task(units.run(UNIT, "stop", 20))
-    await there.job_started.wait()
-    forger = await MessageBus(bus_address=address).connect()
-    bus_path = "/org/freedesktop/DBus"
-    listed = await forger.call(Message(destination=DBUS_NAME, path=bus_path, interface=DBUS_NAME, member="ListNames"))
-    assert listed is not None
-    owner = str(forger.unique_name)
-    for name in (name for name in listed.body[0] if name.startswith(":")):
-        owner_changed = Message.new_signal(bus_path, DBUS_NAME, "NameOwnerChanged", "sss", [SYSTEMD_NAME, "", owner])
-        for forged in (owner_changed, job_removed_signal(f"{MANAGER_PATH}/job/1", "done")):
-            forged.destination = name
-            await forger.send(forged)
-    await forger.introspect(DBUS_NAME, bus_path)  # once this returns, the bus has forwarded the signals
-    # the driver reads the signals before this reply
-    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
-    assert not stop.done()
-    there.finish_job(f"{MANAGER_PATH}/job/1", "canceled")
-    outcome, _, args = await stop
-    assert (outcome, args["result"]) == (OperationOutcome.FAILED, "canceled")
-    forger.disconnect()
-
-
-async def test_reexecuted_systemd_is_trusted_under_its_new_bus_name(
-    units: SystemdDriver, there: FakeSystemd, address: str
-) -> None:
+async def test_result_of_another_job_is_ignored(units: SystemdDriver, there: FakeSystemd) -> None:
     there.job_result = ""
     stop = asyncio.create_task(units.run(UNIT, "stop", 20))
     await there.job_started.wait()
-    bus = await MessageBus(bus_address=address).connect()
-    successor = FakeSystemd(bus)
-    await there.release_name()
-    await bus.request_name(SYSTEMD_NAME)
-    successor.finish_job(f"{MANAGER_PATH}/job/1", "done")
+    there.finish_job(f"{MANAGER_PATH}/job/2", "done")
+    there.finish_job(f"{MANAGER_PATH}/job/1", "canceled")
+    outcome, _, args = await stop
+    assert (outcome, args["result"]) == (OperationOutcome.FAILED, "canceled")
+
+
+async def test_job_is_requested_again_from_a_reexecuted_systemd(units: SystemdDriver, there: FakeSystemd) -> None:
+    there.job_result = ""
+    stop = asyncio.create_task(units.run(UNIT, "stop", 20))
+    await there.job_started.wait()
+    there.job_result = "done"
+    there.reexecute()
     assert (await stop)[0] is OperationOutcome.OK
-    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK
-    bus.disconnect()
 
 
 @pytest.mark.parametrize(
@@ -203,27 +177,19 @@ async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: F
 
 
 async def test_adopted_unit_gets_the_drop_in_but_a_checked_one_does_not(
-    units: SystemdDriver, there: FakeSystemd, address: str, tmp_path: Path
+    units: SystemdDriver, there: FakeSystemd, address: Path, tmp_path: Path
 ) -> None:
     drop_in, checker = tmp_path / f"{UNIT}.d" / DROP_IN_NAME, SystemdDriver(address, tmp_path, adopts_units=False)
     await units.run(UNIT, "status", 5)
     there.state = "active"
     assert (await checker.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
-    checker.close()
     assert not drop_in.exists()
     for _ in range(2):
         assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
     assert "Restart=no" in drop_in.read_text() and there.calls.count("Reload") == 1
 
 
-async def test_unreachable_bus_makes_status_unknown_and_start_fail(tmp_path: Path, address: str) -> None:
-    driver = SystemdDriver(f"unix:path={tmp_path}/nowhere", tmp_path)
+async def test_unreachable_systemd_makes_status_unknown_and_start_fail(tmp_path: Path, address: Path) -> None:
+    driver = SystemdDriver(address, tmp_path)
     assert (await driver.run(UNIT, "status", 5))[:2] == (OperationOutcome.UNKNOWN, "systemd-unreachable")
     assert (await driver.run(UNIT, "start", 5))[0] is OperationOutcome.FAILED
-
-
-async def test_driver_reconnects_after_losing_the_bus(units: SystemdDriver, there: FakeSystemd) -> None:
-    await units.run(UNIT, "status", 5)
-    assert units._bus is not None
-    units._bus.disconnect()
-    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK

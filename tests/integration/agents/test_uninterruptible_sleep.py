@@ -137,7 +137,6 @@ async def test_resource_is_unknown_until_its_hung_stop_exits(
     assert (await run_operation(9, web, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK and (disk / "file").exists()
 
 
-@pytest.mark.needs("dbus-daemon")
 async def test_failed_unit_is_unknown_while_one_of_its_processes_hangs(
     units: SystemdDriver,
     there: FakeSystemd,

@@ -1,19 +1,20 @@
-"""A private D-Bus daemon with a service that implements systemd's unit interface."""
+"""A server that implements systemd's unit interface on a private socket."""
 
 from __future__ import annotations
 
 import asyncio
-import subprocess
+import contextlib
+import tempfile
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
-from dbus_fast import Message, MessageType, Variant
-from dbus_fast.aio import MessageBus
+from dbus_fast import Message, Variant
 
 from hbcore.agents.systemd import MANAGER_INTERFACE, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
+from hbcore.agents.systemd_socket import read_message, write_message
 
 UNIT = "apache2.service"
 
@@ -33,8 +34,8 @@ class FakeSystemd:
         calls: The method calls received, each as its name and arguments separated by spaces.
     """
 
-    def __init__(self, bus: MessageBus) -> None:
-        self._bus = bus
+    def __init__(self) -> None:
+        self._clients: set[asyncio.StreamWriter] = set()
         self.state = "inactive"
         self.job_result = "done"
         self.signal_before_reply = False
@@ -51,11 +52,18 @@ class FakeSystemd:
         }
         self.calls: list[str] = []
         self._job_count = 0
-        bus.add_message_handler(self._handle_message)
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer one client until it disconnects."""
+        with contextlib.closing(writer), contextlib.suppress(EOFError, ConnectionError):
+            await reader.readuntil(b"BEGIN\r\n")
+            writer.write(b"OK 0\r\n")
+            self._clients.add(writer)
+            while reply := self._handle_message(await read_message(reader)):
+                write_message(writer, reply)
+        self._clients.discard(writer)
 
     def _handle_message(self, message: Message) -> Message | None:
-        if message.message_type is not MessageType.METHOD_CALL or message.destination not in (SYSTEMD_NAME, None):
-            return None
         name = str(message.member)
         self.calls.append(" ".join((name, *(str(v) for v in message.body))))
         match name:
@@ -80,7 +88,7 @@ class FakeSystemd:
             case "GetUnitProcesses":
                 processes = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
                 return Message.new_method_return(message, "a(sus)", [processes])
-            case "Subscribe" | "Reload":
+            case "Reload":
                 return Message.new_method_return(message)
         return None
 
@@ -99,10 +107,13 @@ class FakeSystemd:
         return reply
 
     def finish_job(self, job: str, result: str) -> None:
-        self._bus.send(job_removed_signal(job, result))
+        for client in self._clients:
+            write_message(client, job_removed_signal(job, result))
 
-    async def release_name(self) -> None:
-        await self._bus.release_name(SYSTEMD_NAME)
+    def reexecute(self) -> None:
+        """Close all connections, as `systemctl daemon-reexec` does."""
+        for client in self._clients:
+            client.close()
 
 
 def job_removed_signal(job: str, result: str) -> Message:
@@ -111,30 +122,21 @@ def job_removed_signal(job: str, result: str) -> Message:
 
 
 @pytest.fixture
-def address() -> Iterator[str]:
-    """Start a private D-Bus daemon and yield its address."""
-    argv = ["dbus-daemon", "--session", "--nofork", "--print-address"]
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as daemon:
-        assert daemon.stdout is not None
-        try:
-            yield daemon.stdout.readline().strip()
-        finally:
-            daemon.terminate()
+def address() -> Iterator[Path]:
+    """Yield a path that is short enough for a socket."""
+    with tempfile.TemporaryDirectory() as directory:
+        yield Path(directory, "private")
 
 
 @pytest_asyncio.fixture
-async def there(address: str) -> AsyncIterator[FakeSystemd]:
-    """Yield a fake systemd that owns systemd's name on the private bus."""
-    bus = await MessageBus(bus_address=address).connect()
-    fake = FakeSystemd(bus)
-    await bus.request_name(SYSTEMD_NAME)
-    yield fake
-    bus.disconnect()
+async def there(address: Path) -> AsyncIterator[FakeSystemd]:
+    """Yield a fake systemd that listens at `address`."""
+    fake = FakeSystemd()
+    async with await asyncio.start_unix_server(fake.serve, address):
+        yield fake
 
 
-@pytest_asyncio.fixture
-async def units(address: str, there: FakeSystemd, tmp_path: Path) -> AsyncIterator[SystemdDriver]:
-    """Yield a driver that is connected to the fake systemd."""
-    systemd = SystemdDriver(address, tmp_path)
-    yield systemd
-    systemd.close()
+@pytest.fixture
+def units(address: Path, there: FakeSystemd, tmp_path: Path) -> SystemdDriver:
+    """Return a driver for the fake systemd."""
+    return SystemdDriver(address, tmp_path)
