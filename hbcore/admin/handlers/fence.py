@@ -50,7 +50,13 @@ from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
 from hbcore.config.parsers.params import FILE_SUFFIX
-from hbcore.daemon.drivers.fencing import EXIT_OFF, batch_devices, resolve_secret_paths, run_fence_agent
+from hbcore.daemon.drivers.fencing import (
+    EXIT_OFF,
+    batch_devices,
+    check_sbd_timeouts,
+    resolve_secret_paths,
+    run_fence_agent,
+)
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, FenceMethod
 from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
@@ -341,9 +347,10 @@ async def _check_locally(
             timeout_ns = min(device.timeout_ns, max(int(deadline - time.monotonic()), 1) * SECOND)
             (resolved,) = resolve_secret_paths((replace(device, timeout_ns=timeout_ns),), context.config_dir)
             code, output = await run_fence_agent(resolved, "status")
-        if code in (0, EXIT_OFF):
+        error = await check_sbd_timeouts(device) if code in (0, EXIT_OFF) else output
+        if not error:
             return FenceCheck(device=info, checked_from=local_node, power="off" if code else "on")
-        return FenceCheck(device=info, checked_from=local_node, error=make_message("fence-agent-failed", error=output))
+        return FenceCheck(device=info, checked_from=local_node, error=make_message("fence-agent-failed", error=error))
 
     return await asyncio.gather(*(check(device, info) for device, info in devices))
 

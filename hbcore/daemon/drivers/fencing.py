@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import shutil
 import time
 from collections.abc import Callable, Coroutine, Mapping
@@ -40,6 +41,8 @@ KEY_POLL_INTERVAL_S = (
 SELF_FENCE_WAIT_S = 3 * KEY_POLL_INTERVAL_S
 MAX_ERROR_CHARS = 300  # characters of an agent's error that are shown
 MAX_STDERR_BYTES = 65536
+MAX_SBD_DUMP_BYTES = 65536
+SBD_POWER_TIMEOUT = "30"  # seconds; the default of fence_sbd(8)
 
 
 class FenceResult(Struct, frozen=True):
@@ -144,8 +147,9 @@ class Fencer:
 
     async def _check(self, device: FenceDevice, is_running: Callable[[str], bool]) -> None:
         code, output = await run_fence_agent(device, "monitor")
-        if code:
-            self._record(device, output)
+        error = output if code else await check_sbd_timeouts(device)
+        if error:
+            self._record(device, error)
             return
         for attempt in range(MAX_ATTEMPTS):  # `monitor` does not check the node's port
             await asyncio.sleep(attempt * OFF_RECHECK_DELAY_S)
@@ -192,7 +196,7 @@ class Fencer:
         """Query the node's power state without changing it, and report success if the node is already off."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
-            off_errors = [_check_sbd(request, [device]) or await verify_off(device) for device in devices]
+            off_errors = [_check_sbd(request, [device]) or await _verify_already_off(device) for device in devices]
             if not any(off_errors):
                 self._report_success(request, devices)
                 return
@@ -289,6 +293,52 @@ async def verify_off(device: FenceDevice) -> str:
     if code == EXIT_OFF:
         return ""
     return output if code else "the device reports that the node is still on"
+
+
+async def _verify_already_off(device: FenceDevice) -> str:
+    """Like `verify_off`, for a node that this daemon has not fenced itself."""
+    error = await verify_off(device)
+    if error or device.agent != "fence_sbd":
+        return error
+    # This agent reports "off" as soon as a message is on the disk, which a previous daemon may just have written.
+    msgwait_s = await _read_msgwait(device)
+    if msgwait_s is None:
+        return coded("fence-sbd-unreadable")
+    await asyncio.sleep(msgwait_s)
+    return await verify_off(device)
+
+
+async def check_sbd_timeouts(device: FenceDevice) -> str:
+    """Return an error if the device uses fence_sbd and would time out before sbd has finished, or else "".
+
+    The agent only logs a warning about that.
+    """
+    if device.agent != "fence_sbd":
+        return ""
+    msgwait_s = await _read_msgwait(device)
+    if msgwait_s is None:
+        return coded("fence-sbd-unreadable")
+    options = dict(device.options)
+    limit_s = device.timeout_ns / SECOND
+    power_timeout = options.get("power_timeout", SBD_POWER_TIMEOUT)
+    if power_timeout.isdecimal() and options.get("disable_timeout", "").lower() not in ("1", "yes", "on", "true"):
+        limit_s = min(limit_s, int(power_timeout))
+    return coded("fence-sbd-timeout", seconds=str(msgwait_s)) if limit_s <= msgwait_s else ""
+
+
+async def _read_msgwait(device: FenceDevice) -> int | None:
+    """Return the seconds after which a message has certainly reset the node (sbd(8)), or None if that is unknown."""
+    options = dict(device.options)
+    command = [options.get("sbd_path", "sbd")]
+    for disk in options["devices"].split(","):
+        command += ["-d", disk.strip()]
+    try:
+        result = await run_process(
+            [*command, "dump"], device.timeout_ns / SECOND, env={"PATH": SEARCH_PATH}, max_stdout=MAX_SBD_DUMP_BYTES
+        )
+    except OSError:
+        return None
+    return max(map(int, re.findall(rb"\(msgwait\) *: (\d+)", result.stdout)), default=None)
 
 
 async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:

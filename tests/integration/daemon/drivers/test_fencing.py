@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any
@@ -173,6 +174,50 @@ async def test_node_without_sbd_needs_another_device(bin: Path, agents: list[str
     fencer.fence(FenceNode("node1", 7, status_only, lacks_sbd=True))
     await jobs[0]
     assert (results == [FenceFinished("node1", 7)]) is ("fence_a" in agents)
+
+
+def make_sbd_device(folder: Path, msgwait_s: int, **options: str) -> FenceDevice:
+    """Return a device whose disk has a message for node1."""
+    write_agent(folder, "fence_sbd")
+    sbd = folder / "sbd"
+    sbd.write_text(f"#!/bin/sh\necho 'Timeout (loop)     : 1'; echo 'Timeout (msgwait)  : {msgwait_s}'\n")
+    sbd.chmod(0o755)
+    return FenceDevice("node1", "fence_sbd", (("devices", "/dev/sdb"), *options.items()))
+
+
+@pytest.mark.parametrize(
+    ("msgwait_s", "options", "passes"),
+    [
+        (10, {}, True),
+        (40, {}, False),
+        (40, {"power_timeout": "50"}, True),
+        (40, {"disable_timeout": "true"}, True),
+        (60, {"power_timeout": "90"}, False),
+        (10, {"sbd_path": "/bin/false"}, False),
+    ],
+)
+async def test_sbd_device_fails_its_check_unless_its_timeouts_exceed_msgwait(
+    bin: Path, monkeypatch: pytest.MonkeyPatch, msgwait_s: int, options: dict[str, str], passes: bool
+) -> None:
+    monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
+    device = make_sbd_device(bin, msgwait_s, **options)
+    fencer = fencing.Fencer((device,), lambda *events: None, lambda job: None)
+    async with asyncio.TaskGroup() as tasks:
+        watcher = tasks.create_task(fencer.watch(lambda node: False))
+        await async_until(lambda: fencer.verified)
+        watcher.cancel()
+    assert (not fencer.results[device].error) is passes
+
+
+async def test_sbd_message_of_a_previous_daemon_counts_only_after_msgwait(bin: Path) -> None:
+    results: list[Event] = []
+    jobs: list[Coroutine[Any, Any, None]] = []
+    fencer = fencing.Fencer((make_sbd_device(bin, 1),), lambda *events: results.extend(events), jobs.append)
+    started_at = time.monotonic()
+    fencer.fence(FenceNode("node1", 7, status_only=True))
+    await jobs[0]
+    assert results == [FenceFinished("node1", 7)]
+    assert time.monotonic() - started_at >= 1
 
 
 async def test_failed_test_reveals_a_device_that_reports_a_running_node_as_off(
