@@ -198,7 +198,7 @@ class DaemonLoop:
             self._runtime / OUTPUT_FILE, self._runner.outputs, self._engine.state.groups, resumed=hello.resumed
         )
         fence_devices = prepare_devices(config.fencing, Path(hello.config_dir))
-        self._fencer = Fencer(fence_devices, self._step, self._tasks.spawn)
+        self._fencer = Fencer(fence_devices, self._step, self._tasks.spawn, hello.node)
         self._scsi_key = ScsiKeyMonitor(
             fence_devices,
             hello.node,
@@ -589,7 +589,7 @@ class DaemonLoop:
         state = self._engine.state
         peer = state.peers.get(node)
         if peer is None:
-            return node == state.node_name
+            return False
         now_ns = clock.now_ns()
         state.extend_steady_state(now_ns)
         return peer.is_in_contact(now_ns) and not peer.is_late(now_ns)

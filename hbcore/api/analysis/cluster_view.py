@@ -282,18 +282,23 @@ def _sum_failcounts(statuses: Iterable[ClusterStatus]) -> dict[str, Counter[str]
 
 
 def _select_fence_devices(status: ClusterStatus, peers: Mapping[str, PeerStatus]) -> list[FenceDeviceStatus]:
-    """Return the results of the node that found the most failures, since any node may have to fence."""
+    """Return each node's devices as seen by the node that found the most failures, since any may have to fence."""
 
-    def rank(devices: Sequence[FenceDeviceStatus]) -> tuple[int, bool]:
-        return sum(bool(device.error) for device in devices), bool(devices)  # a witness checks none
+    def rank(devices: Sequence[FenceDeviceStatus]) -> tuple[int, int, bool]:
+        failed = sum(bool(device.error) for device in devices)
+        checked = sum(device.checked_at is not None for device in devices)  # no node checks its own
+        return failed, checked, bool(devices)
 
-    worst = max(peers.values(), key=lambda peer: rank(peer.status.fence_devices), default=None)
-    if worst is None or rank(worst.status.fence_devices) <= rank(status.fence_devices):
-        return status.fence_devices
-    return [
-        replace(device, checked_at=worst.to_optional_local_time(device.checked_at))
-        for device in worst.status.fence_devices
-    ]
+    reports = [status.fence_devices]
+    for peer in peers.values():
+        found = peer.status.fence_devices
+        reports.append([replace(device, checked_at=peer.to_optional_local_time(device.checked_at)) for device in found])
+    selected = []
+    for node in dict.fromkeys(device.node for report in reports for device in report):
+        candidates = [[device for device in report if device.node == node] for report in reports]
+        worst = max(candidates, key=rank)
+        selected += worst
+    return selected
 
 
 def _list_checks(peer: PeerStatus) -> list[CheckStatus]:

@@ -66,17 +66,23 @@ class FenceEventSink(Protocol):
 
 
 class Fencer:
-    """The executor of fence requests and the monitor of all fence devices.
+    """The executor of fence requests and the monitor of the other nodes' fence devices.
 
     Requests run as tasks started with `spawn`, and report their outcome to the engine through `step`.
+    The devices of `local_node` are left to the nodes that use them. A host often cannot reach its own BMC.
 
     Attributes:
         results: The latest result of each device.
     """
 
     def __init__(
-        self, devices: tuple[FenceDevice, ...], step: FenceEventSink, spawn: Callable[[Coroutine[Any, Any, None]], None]
+        self,
+        devices: tuple[FenceDevice, ...],
+        step: FenceEventSink,
+        spawn: Callable[[Coroutine[Any, Any, None]], None],
+        local_node: str = "",
     ) -> None:
+        self._local_node = local_node
         self.results = dict.fromkeys(devices, FenceResult())
         self._step = step
         self._spawn = spawn
@@ -115,10 +121,14 @@ class Fencer:
         is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
         self._step(FenceFinished(request.node, request.incarnation, "" if is_current else "cancelled"))
 
+    def _list_peer_devices(self) -> list[FenceDevice]:
+        return [device for device in self.results if device.node != self._local_node]
+
     @property
     def verified(self) -> bool:
-        """True if every fence device has been checked recently, whether or not the check succeeded."""
-        return all(result.at and time.monotonic() < self._verified_until for result in self.results.values())
+        """True if every peer's fence device has been checked recently, whether or not the check succeeded."""
+        is_recent = time.monotonic() < self._verified_until
+        return all(is_recent and self.results[device].at for device in self._list_peer_devices())
 
     def fence(self, request: FenceNode) -> None:
         """Start to fence a node, or only to query its power state. A `FenceFinished` event always follows."""
@@ -130,14 +140,14 @@ class Fencer:
         self._cancellations[node].set()
 
     async def watch(self, is_running: Callable[[str], bool]) -> None:
-        """Check all devices periodically, so that a broken one is noticed before it is needed.
+        """Check the devices periodically, so that a broken one is noticed before it is needed.
 
         `is_running` tells whether a node is known to be running at this moment.
         """
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while True:
             self._check_due.clear()
-            for device in list(self.results):
+            for device in self._list_peer_devices():
                 await self._check(device, is_running)
             self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
             is_failing = any(result.error for result in self.results.values())

@@ -53,6 +53,10 @@ def start_with_fencing(c: Cluster, nodes: Sequence[str], port: str = "node1") ->
     until(lambda: all(has_joined(c, node) for node in nodes))
 
 
+def has_passed_check(device: dict[str, object]) -> bool:
+    return bool(device["checked_at"]) and not device["error"]
+
+
 def has_joined(c: Cluster, node: str) -> bool:
     """True if the node has two-way contact with every peer and sees the group as started."""
     status = c.status(node)
@@ -122,7 +126,7 @@ def test_fence_test_updates_the_alarm_about_a_wrong_machine() -> None:
     with Cluster(nodes=nodes) as c:
         start_with_fencing(c, nodes, port="node3")
         until(lambda: c.hbctl("node2", "fence", "test").code == 0, 60)
-        until(lambda: all(d["checked_at"] and not d["error"] for d in c.status("node2")["fence_devices"]), 30)
+        until(lambda: has_passed_check(c.status("node2")["fence_devices"][0]), 30)
         c.power_off("node3")
         assert c.hbctl("node2", "fence", "test").code == 1
         until(lambda: "alarm-fence-ineffective" in alarms(c, "node2"), 30)

@@ -237,3 +237,17 @@ async def test_failed_test_reveals_a_device_that_reports_a_running_node_as_off(
         await async_until(lambda: fencer.verified)
         watcher.cancel()
     assert [result.is_wrong_machine for result in fencer.results.values()] == [True, False]
+
+
+async def test_node_need_not_reach_its_own_device(bin: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_agent(bin, status=1)
+    monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
+    own = FenceDevice("node1", "fence_a")
+    other = FenceDevice("node2", "fence_a")
+    fencer = fencing.Fencer((own, other), lambda *events: None, lambda job: None, "node1")
+    async with asyncio.TaskGroup() as tasks:
+        watcher = tasks.create_task(fencer.watch(lambda node: True))
+        await async_until(lambda: fencer.verified)
+        watcher.cancel()
+    assert fencer.results[own] == fencing.FenceResult()
+    assert fencer.results[other].error

@@ -143,6 +143,17 @@ def test_fence_device_that_fails_from_one_node_fails_in_every_view() -> None:
         assert merge(*order).fence_devices == [failing]
 
 
+def test_result_for_the_own_fence_device_comes_from_a_peer() -> None:
+    first = FenceDeviceStatus(node="node1", agent="fence_ipmilan", checked_at=AT)
+    second = replace(first, node="node2", error="timeout")
+    statuses = [
+        replace(status_of("node1"), fence_devices=[replace(first, checked_at=None), second]),
+        replace(status_of("node2"), fence_devices=[first, replace(second, checked_at=None, error="")]),
+    ]
+    for order in permutations(statuses):
+        assert merge(*order).fence_devices == [first, second]
+
+
 def test_failover_blocker_that_the_owner_attributes_to_a_change_is_no_fault() -> None:
     owner = status_of("node1")
     (group,) = owner.groups
