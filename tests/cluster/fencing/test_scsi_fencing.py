@@ -59,8 +59,9 @@ until [ -b /dev/sda -a -b /dev/sdb ]; do sleep 0.1; done
 )
 START = f"setsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
 HBCTL = "HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state python -m hbcore.cli.hbctl"
+# `watch` returns once sbd is ready. It can give up if it has to compete with the start of hbcored for the CPU.
 SBD = """sbd -d /dev/sdb dump >/dev/null 2>&1 || sbd -d /dev/sdb create >/dev/null 2>&1
-setsid sbd -d /dev/sdb -n $(hostname) -w /dev/watchdog1 watch >/run/host/sbd.log 2>&1 &
+setsid -w sbd -d /dev/sdb -n $(hostname) -w /dev/watchdog1 watch >/run/host/sbd.log 2>&1
 """
 BLOCK_HEARTBEATS = "for way in INPUT OUTPUT; do iptables-legacy -A $way -p udp --dport 694 -j DROP || exit; done"
 WRITE = "date +%s >>/srv/data/log && sync /srv/data/log && wc -l </srv/data/log"
