@@ -408,7 +408,10 @@ def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
         return False
     if group.lifecycle.is_precautionary_stop:
         # A second reset would not help: this node was back before the others could rely on the first.
-        return not group.lifecycle.failed_before_restart and _is_only_obstacle(state, group, now_ns)
+        # That holds across groups, or two of them would take turns forever.
+        lifecycles = (other.lifecycle for other in state.groups.values() if other.exclusive)
+        has_tried = any(lifecycle.failed_before_restart and not lifecycle.stopped for lifecycle in lifecycles)
+        return not has_tried and _is_only_obstacle(state, group, now_ns)
     # If a service neither runs nor stops anywhere, the nodes would otherwise reset themselves in turn forever.
     return not group.lifecycle.failed or any(
         not state.has_failed_earlier(node, group) for node in _list_successors(state, group, now_ns)

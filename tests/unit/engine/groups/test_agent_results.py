@@ -22,7 +22,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.majority import database_config
-from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 GROUP = "mysqld0"
 DISK, DB = (GROUP, "disk"), (GROUP, "db")
@@ -423,6 +423,27 @@ def test_broken_agent_on_a_standby_causes_one_watchdog_reset_when_a_start_waits(
     c.second.agents[DB] = AgentBehavior()
     c.run(65)
     assert c.hosts == ["node1"]
+
+
+@pytest.mark.slow
+def test_two_groups_with_broken_agents_cause_no_reset_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("hbcore.sim.cluster.machine.REBOOT_NS", 3 * SECOND)
+    base = build_cluster(3, groups=2, witnesses=1, exclusive_groups=2)
+    groups = []
+    for group in base.groups:
+        service = Resource(group.name, "script", group.name, policy=POLICY)
+        groups.append(replace(group, prefer=("node1", "node2"), resources=(group.resources[0], service)))
+    c = Cluster(with_watchdog(replace(base, groups=tuple(groups), timing=PROFILES["vm"]))).boot()
+    for group in groups:
+        c.second.agents[group.name, group.name] = AgentBehavior(failing=STATUS | STOP)
+    restart_hbcored(c.second)
+    c.run(25)
+    for group in groups:
+        assert c.first.run_command("group-stop", "", group.name) == ""
+        c.run(10)
+        assert c.first.run_command("group-start", "", group.name) == ""
+        c.run(50)
+        assert c.counts["restarted by the watchdog"] == 1
 
 
 def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config: ClusterConfig) -> None:
