@@ -39,7 +39,6 @@ _OCF_MONITOR = {
 }
 # Invalid arguments, no permission, not installed, not configured ("Pacemaker Administration", "OCF Return Codes").
 _OCF_HARD_ERRORS = (2, 4, 5, 6)
-OCF_PARAMETER_ERRORS = (2, 6)
 # org.freedesktop.systemd1.Unit, ActiveState. "activating" does not count as running: the unit may be in a restart loop.
 _UNIT_STATES = {
     "active": OperationOutcome.RUNNING,

@@ -19,7 +19,7 @@ from weakref import WeakValueDictionary
 from msgspec.structs import replace
 
 from hbcore.agents import ocf, orphans, output, route
-from hbcore.agents.exit_status import OCF_PARAMETER_ERRORS, AgentClass
+from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import (
     AgentPaths,
     MissingAgent,
@@ -70,6 +70,7 @@ _CODES_WITH_OUTPUT = {
 }
 # Signals that usually come from another process, such as killall or pkill, and not from a crash.
 _EXTERNAL_SIGNAL_EXITS = {-signal.SIGTERM, -signal.SIGKILL, -signal.SIGINT, -signal.SIGHUP}
+SUBSTITUTE_SECRET = "unavailable"  # see `ResourceRunner._probe_without_secrets`
 
 
 class AddressDriver(Protocol):
@@ -413,18 +414,15 @@ class ResourceRunner:
         return (OperationOutcome.FAILED, *message), result
 
     async def _probe_without_secrets(self, agent: ResolvedAgent, request: effects.RunOperation) -> OperationOutcome:
-        """Return NOT_INSTALLED, as for a missing agent, or NOT_READY if there is a sign that the service is running.
+        """Return NOT_INSTALLED, as for a missing agent, if the service is not running. Otherwise return NOT_READY.
 
-        A standby that lacks a secret must not keep the group from the other nodes. An OCF agent is asked without its
-        secret parameters; a generic error may then be a refused login. A script is not run, because its arguments are
-        positional.
+        A standby that lacks a secret must not keep the group from the other nodes, so the agent is asked with a
+        substitute. Omitting the parameter is unsafe: `pgsql` then says "not running" without looking.
         """
-        if agent.kind is not AgentClass.OCF:
-            return OperationOutcome.NOT_INSTALLED
-        secret_names = {name for name, _ in request.resource.secrets}
-        args = tuple(arg for arg in agent.args if arg.partition("=")[0] not in secret_names)
+        substitutes = {name: f"{name}={SUBSTITUTE_SECRET}" for name, _ in request.resource.secrets}
+        args = tuple(substitutes.get(arg.partition("=")[0], arg) for arg in agent.args)
         result = await self._execute_script(replace(agent, args=args), request)
-        if result.outcome is OperationOutcome.STOPPED or result.exit_code in OCF_PARAMETER_ERRORS:
+        if result.outcome is OperationOutcome.STOPPED:
             return OperationOutcome.NOT_INSTALLED
         return OperationOutcome.NOT_READY
 

@@ -93,7 +93,7 @@ async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(
     ("code", "outcome"),
     [
         (7, OperationOutcome.NOT_INSTALLED),
-        (6, OperationOutcome.NOT_INSTALLED),
+        (6, OperationOutcome.NOT_READY),
         (0, OperationOutcome.NOT_READY),
         (1, OperationOutcome.NOT_READY),
     ],
@@ -106,7 +106,7 @@ async def test_only_a_monitor_runs_without_its_secret_and_can_only_show_absence(
     resource = Resource("db", "ocf", "ours:db", (f"exit={code}", "password=****"), secrets=(("password", "missing"),))
     results = [await site.runner().run(1, resource, action, TIMEOUT_NS) for action in ("start", "stop", "status")]
     assert [result.outcome for result in results] == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, outcome]
-    assert calls.read_text() == "monitor unset\n"
+    assert calls.read_text() == "monitor unavailable\n"
 
 
 @pytest.mark.parametrize(
