@@ -164,6 +164,7 @@ class ResourceRunner:
         self._locks: WeakValueDictionary[tuple[str, ...], asyncio.Lock] = WeakValueDictionary()
         self._systemd: SystemdDriver | None = None
         self._primary_units: set[str] = set()  # units that have had a file of their own, unlike an alias
+        self._confirmed_services: set[tuple[str, ...]] = set()  # service IDs; see `_detect_dead_service`
 
     async def run(
         self,
@@ -217,6 +218,8 @@ class ResourceRunner:
             if not_after_ns and self._now_ns() > not_after_ns:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
+                if operation == "start":
+                    self._confirmed_services.discard(resource.service_id)
                 agent = find_agent(resource, self._paths)
                 result, script_result = await self._run_agent(agent, request)
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
@@ -397,17 +400,26 @@ class ResourceRunner:
     async def _detect_dead_service(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
     ) -> tuple[OperationResult, ScriptResult] | None:
-        """Return a failure if the unit of an init script has no processes, and the script itself says "stopped".
+        """Return a failure if the unit of an init script is active, but the script itself says "stopped".
 
         Such a unit stays active when its service dies (RemainAfterExit=), and the script's status action normally
         reports only that. The outcome is not STOPPED, because systemd ignores a start until the unit has been stopped.
+
+        systemd never runs that action, so it may be broken. While the unit has processes, which may be mere helpers,
+        the script is therefore believed only if it has said "running" since the last start.
         """
         unit = find_unit_name(agent) if self._has_systemd and not request.resource.args else ""
         script = find_init_script(unit) if unit else None
-        if script is None or not await self._get_systemd().is_empty(unit, request.timeout_ns / 1e9):
+        if script is None:
             return None
         result = await self._execute_script(script, request, SYSTEMCTL_SKIP_REDIRECT="1")
+        service = request.resource.service_id
+        if result.outcome in RUNNING_OUTCOMES:
+            self._confirmed_services.add(service)
         if result.outcome is not OperationOutcome.STOPPED:
+            return None
+        timeout_s = request.timeout_ns / 1e9
+        if service not in self._confirmed_services and not await self._get_systemd().is_empty(unit, timeout_s):
             return None
         summary = output.summarize_output(result.output) or "-"
         message = _describe_result(result, script.path, request.operation, request.timeout_ns, summary)

@@ -72,6 +72,15 @@ def test_dead_service_of_an_init_script_is_restarted(servers: list[Container], s
     until(lambda: node1.run("cat /run/legacy", check=False) not in ("", pid), 40, 1)
 
 
+def test_helper_process_does_not_hide_a_dead_service(servers: list[Container]) -> None:
+    node1, _ = servers
+    node1.run(r"sed -i 's|^start)|start) tail -f /dev/null \&|' /etc/init.d/legacy")
+    add_group(node1, "legacy")
+    pid = node1.run("sleep 3; cat /run/legacy")  # the first monitors must see it running
+    node1.run(f"kill -KILL {pid}")
+    until(lambda: node1.run("cat /run/legacy", check=False) not in ("", pid), 40, 1)
+
+
 def test_group_moves_when_its_unit_is_uninstalled(servers: list[Container]) -> None:
     node1, node2 = servers
     add_group(node1, "systemd:db")
