@@ -1,4 +1,4 @@
-"""Find the dependencies through which systemd would start the unit of an exclusive group on the wrong node."""
+"""Find the dependencies through which systemd would start a group's unit on the wrong node, or without its disk."""
 
 from __future__ import annotations
 
@@ -10,47 +10,62 @@ from hbcore.host.services import SystemdUnit, query_dependencies
 from hbcore.model.config import GroupDef, Resource
 
 
-class ForeignDependency(Struct, frozen=True):
-    """The unit `starter` of `group` pulls in `unit`, which belongs to the exclusive group `owner`."""
+class UnsafeDependency(Struct, frozen=True):
+    """The unit `starter` of `group` pulls in `unit`, which belongs to the exclusive group `owner`.
+
+    If both are the same group, `mount` names the file system between the two units, which is not mounted yet.
+    """
 
     group: GroupDef
     starter: str
     owner: GroupDef
     unit: str
+    mount: str = ""
 
     @property
     def message_args(self) -> dict[str, str]:
-        return {
-            "group": self.group.display_name,
-            "starter": self.starter,
-            "other": self.owner.display_name,
-            "unit": self.unit,
-        }
+        args = {"group": self.group.display_name, "starter": self.starter, "unit": self.unit}
+        if self.mount:
+            return {**args, "resource": self.mount}
+        return {**args, "other": self.owner.display_name}
 
 
-def query_foreign_dependencies(groups: Sequence[GroupDef], names: Mapping[Resource, str]) -> list[ForeignDependency]:
+def query_unsafe_dependencies(groups: Sequence[GroupDef], names: Mapping[Resource, str]) -> list[UnsafeDependency]:
     """Ask systemd about the units in `names`, a result of `map_units`. Raise OSError if it does not answer."""
-    with_units = [group for group in groups if not names.keys().isdisjoint(group.resources)]
-    if len(with_units) < 2 or not any(group.exclusive for group in with_units):
+    if len(names) < 2 or not any(item in names for group in groups if group.exclusive for item in group.resources):
         return []
-    return list(find_foreign_dependencies(groups, names, query_dependencies(names.values())))
+    return list(find_unsafe_dependencies(groups, names, query_dependencies(names.values())))
 
 
-def find_foreign_dependencies(
+def find_unsafe_dependencies(
     groups: Sequence[GroupDef], names: Mapping[Resource, str], units: Mapping[str, SystemdUnit]
-) -> Iterator[ForeignDependency]:
-    """Yield the dependencies on another exclusive group, except on one that `runs_with` guarantees to run here."""
+) -> Iterator[UnsafeDependency]:
+    """Yield the dependencies on another exclusive group, and those that skip a mount within one.
+
+    `runs_with` is no exception, because a unit can be restarted while the other group is stopped or recovering.
+    """
     primary_names = {resource: units[name].name for resource, name in names.items() if name in units}
     members = [(group, item) for group in groups for item in group.resources if item in primary_names]
-    owners = {primary_names[item]: group for group, item in members if group.exclusive and not item.policy.per_node}
+    protected = [(group, item) for group, item in members if group.exclusive and not item.policy.per_node]
     dependencies = {unit.name: unit.dependencies for unit in units.values()}
-    colocations = {group.name: group.runs_with for group in groups}
     for group, resource in members:
         starter = primary_names[resource]
-        local_groups = _find_reachable(group.name, colocations)
-        for unit in sorted(_find_reachable(starter, dependencies) & owners.keys()):
-            if unit != starter and owners[unit].name not in local_groups:
-                yield ForeignDependency(group, starter, owners[unit], unit)
+        pulled_in = _find_reachable(starter, dependencies) - {starter}
+        for owner, target in protected:
+            unit = primary_names[target]
+            if unit not in pulled_in:
+                continue
+            if owner is not group:
+                yield UnsafeDependency(group, starter, owner, unit)
+                continue
+            between = group.resources[group.resources.index(resource) + 1 : group.resources.index(target)]
+            mounts = [item for item in between if _is_mount(item) and item.kind not in dependencies[unit]]
+            if mounts:
+                yield UnsafeDependency(group, starter, owner, unit, mounts[-1].name)
+
+
+def _is_mount(resource: Resource) -> bool:
+    return resource.filesystem is not None or resource.kind.endswith(".mount")
 
 
 def _find_reachable(start: str, edges: Mapping[str, Iterable[str]]) -> set[str]:

@@ -220,6 +220,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-unit-enabled":           AlarmKind("unit", "warning", "host", LATER, is_diagnosed=True),
     "alarm-unit-triggered":         AlarmKind("unit", "warning", "host", LATER, is_diagnosed=True),
     "alarm-unit-dependency":        AlarmKind("unit", "warning", "host", LATER),
+    "alarm-unit-order":             AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-unusable":          AlarmKind("unit", "warning", "host", LATER),
     "alarm-units-unchecked":        AlarmKind("unit", "warning", "host", LATER),
     "health-node":                  AlarmKind("node-stopped", "warning", "", None, "node", is_restatement=True),

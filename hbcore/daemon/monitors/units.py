@@ -10,7 +10,7 @@ from msgspec import Struct
 from hbcore.agents.lookup import AgentPaths, map_units
 from hbcore.host.services import has_systemd, query_activations
 from hbcore.host.timer_alignment import sleep_until_tick
-from hbcore.host.unit_dependencies import query_foreign_dependencies
+from hbcore.host.unit_dependencies import query_unsafe_dependencies
 from hbcore.model.config import GroupDef
 
 POLL_INTERVAL_S = 30.0  # each poll runs systemctl
@@ -37,12 +37,13 @@ def _find_warnings(groups: Sequence[GroupDef], paths: AgentPaths) -> Iterator[Un
     units = map_units(groups, paths)
     try:
         activations = query_activations(units.values())
-        dependencies = query_foreign_dependencies(groups, units)
+        dependencies = query_unsafe_dependencies(groups, units)
     except OSError as error:
         yield UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})
         return
     for dependency in dependencies:
-        yield UnitWarning("alarm-unit-dependency", dependency.starter, dependency.message_args)
+        code = "alarm-unit-order" if dependency.mount else "alarm-unit-dependency"
+        yield UnitWarning(code, dependency.starter, dependency.message_args)
     for group in groups:
         for resource in group.resources:
             activation = activations.get(units.get(resource, ""))

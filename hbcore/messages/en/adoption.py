@@ -6,7 +6,9 @@ MESSAGES = {
     "the service, such as systemd:NAME@INSTANCE",
     "unit-alias": "{resource} is an alias that disappears when its unit is disabled: use {spec}",
     "unit-dependency": "{starter} makes systemd start {unit}, even if {other} runs on another node: remove that "
-    "dependency from the unit, or let {group} run with {other} (`runs_with`)",
+    "dependency from the unit, or merge {group} into {other}",
+    "unit-order": "{starter} makes systemd start {unit} before {resource} is mounted: put {resource} before {starter} "
+    "in {group}",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "dr-unchecked-systemd": "cannot ask systemd which services are enabled or running",
     "fix-unchecked-systemd": "run `systemctl status` to see the error",
@@ -15,7 +17,9 @@ MESSAGES = {
     "alarm-unit-triggered": "{starter} can start {unit} on {node}, even if {group} runs on another node. Run "
     "`systemctl disable --now {starter}` on {node}, or add it to the group if the service requires it",
     "alarm-unit-dependency": "{starter} makes systemd start {unit} on {node}, even if {other} runs on another node. "
-    "Remove that dependency from the unit, or run `hbctl group edit {group} --runs-with {other}`",
+    "Remove that dependency from the unit, or merge {group} into {other}",
+    "alarm-unit-order": "{starter} makes systemd start {unit} on {node} before {resource} is mounted. Put {resource} "
+    "before {starter} in {group}",
     "alarm-unit-unusable": "{group} cannot start on {node}, because systemd has not loaded {unit} ({state}). See "
     "`systemctl status {unit}` on {node}",
     "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",

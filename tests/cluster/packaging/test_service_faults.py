@@ -103,7 +103,17 @@ def test_dependency_on_the_unit_of_another_group_is_reported_and_refused(servers
     until(lambda: "alarm-unit-dependency" in [alarm["code"] for alarm in node2.status()["alarms"]], 45, 2)
     refused = node2.execute("hbctl config check --json")
     assert refused.returncode == 1 and '"unit-dependency"' in refused.stdout
-    node1.run("hbctl group edit app --runs-with main --yes")
+    node2.run("systemctl restart hbcored")
+    until(lambda: "alarm-unit-dependency" in node2.run("hbctl status --json", check=False), 45, 2)
+
+
+def test_unit_that_pulls_in_another_before_its_mount_is_refused(servers: list[Container]) -> None:
+    node1, _ = servers
+    node1.run(ADD_DEPENDENCY)
+    mount = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv::fstype=tmpfs"
+    refused = node1.execute(f"hbctl group add systemd:app {mount} systemd:db --yes --json")
+    assert refused.returncode == 1 and '"unit-order"' in refused.stdout
+    add_group(node1, f"{mount} systemd:app systemd:db")
 
 
 def test_fault_that_an_agent_ignores_in_a_probe_is_detected(servers: list[Container]) -> None:
