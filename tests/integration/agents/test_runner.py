@@ -272,10 +272,21 @@ def test_output_store_is_bounded_and_evicts_oldest_first() -> None:
     assert set(outputs.find("web", "r9")[0].text) == {"\N{EURO SIGN}"}, "truncation must not split a character"
 
 
-async def test_script_is_never_run_without_its_secret(place: RunnerSandbox) -> None:
+@pytest.mark.parametrize(
+    ("status", "outcome"), [("stopped", OperationOutcome.NOT_INSTALLED), ("running", OperationOutcome.NOT_READY)]
+)
+async def test_script_without_its_secret_counts_as_missing_only_if_stopped(
+    place: RunnerSandbox, status: str, outcome: OperationOutcome
+) -> None:
+    place.add_script("db", f'[ "$2" = status ] && echo {status}')
+    resource = Resource("db", "script", "db", ("password=****",), secrets=(("password", "missing"),))
+    assert (await place.runner.run(1, resource, "status", TIMEOUT_NS)).outcome is outcome
+
+
+async def test_status_that_needs_a_secret_is_unknown_without_it(place: RunnerSandbox) -> None:
     script = place.add_script("db", 'echo "${1#*=}"')
     resource = replace(script, args=("password=****",), secrets=(("password", "secrets/db"),))
-    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_INSTALLED
+    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_READY
     write_secret(place.directory / "secrets/db", b"running\n")  # masking it must not change the status
     assert (await place.runner.run(2, resource, "status", 30 * SECOND)).outcome is OperationOutcome.RUNNING
     assert [record.text for record in place.runner.outputs.find("", "db")] == ["****"]
@@ -288,9 +299,9 @@ async def test_script_is_never_run_without_its_secret(place: RunnerSandbox) -> N
     ("data", "mode", "outcome"),
     [
         (b"running\n", 0o644, OperationOutcome.RUNNING),
-        (b"running\n", 0o666, OperationOutcome.NOT_INSTALLED),
-        (b"", 0o600, OperationOutcome.NOT_INSTALLED),
-        (b"running \xe9\n", 0o600, OperationOutcome.NOT_INSTALLED),
+        (b"running\n", 0o666, OperationOutcome.NOT_READY),
+        (b"", 0o600, OperationOutcome.NOT_READY),
+        (b"running \xe9\n", 0o600, OperationOutcome.NOT_READY),
     ],
 )
 async def test_probe_needs_an_intact_secret_but_tolerates_a_readable_file(
