@@ -271,6 +271,7 @@ ALARMS: dict[str, AlarmKind] = {
     "why-address-on-port":          AlarmKind("cannot-run", "critical", "group", SOON),
     "why-address-no-subnet":        AlarmKind("cannot-run", "warning", "group", LATER),
     "why-address-no-prefix":        AlarmKind("cannot-run", "warning", "group", LATER),
+    "why-address-ipv6-off":         AlarmKind("cannot-run", "warning", "group", LATER),
     "why-address-device-down":      AlarmKind("cannot-run", "warning", "group", LATER, "isolation"),
     "alarm-disk-missing":           AlarmKind("cannot-run", "warning", "group", LATER),
     "why-sbd-stopped":              AlarmKind("cannot-run", "warning", "group", LATER),

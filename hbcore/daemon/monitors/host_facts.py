@@ -20,8 +20,9 @@ from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SBD_STOPPED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.procfs_net import is_ipv6_enabled
 from hbcore.host.storage.secret_files import read_secret
-from hbcore.host.vip_placement import HostAddress, VipPlacement, parse_network
+from hbcore.host.vip_placement import HostAddress, VipPlacement, is_ipv6, parse_network
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.events import GroupEnvironment, InterfacesRead
@@ -136,6 +137,9 @@ def _inspect_group(
         if isinstance(placement, VipPlacement):
             devices[address.ip] = placement.device
             placements.append(placement)
+            # A base address already proves that IPv6 is enabled.
+            if is_ipv6(address.ip) and not placement.base_ip and not is_ipv6_enabled(placement.device):
+                problems.append("address-ipv6-off")
         else:
             problems.append(placement.code)
     problems += _check_files(group, config_dir)

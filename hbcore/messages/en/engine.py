@@ -161,6 +161,7 @@ MESSAGES: dict[str, str] = {
     "cause-address-no-device-near": "interface missing",
     "cause-address-no-prefix": "netmask of the virtual IP unknown",
     "cause-address-device-down": "interface down",
+    "cause-address-ipv6-off": "IPv6 disabled",
     "cause-address-on-port": "interface is a bridge or bond member",
     "cause-config-differs": "configuration differs between nodes",
     "cause-takeover-delayed": "failover deferred",
@@ -219,6 +220,7 @@ MESSAGES: dict[str, str] = {
     "why-address-no-prefix": "the netmask of its virtual IP is unknown until the interface has an address in that "
     "subnet",
     "why-address-device-down": "the interface for its virtual IP is down on {node}",
+    "why-address-ipv6-off": "IPv6 is disabled on the interface for its virtual IP on {node}",
     "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic: `hbctl config "
     "check` shows which interface to use",
     "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual: run `hbctl group "

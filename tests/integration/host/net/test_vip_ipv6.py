@@ -477,6 +477,20 @@ async def facts_name_the_interface_of_each_address() -> None:
 
 
 @case
+async def facts_report_disabled_ipv6_only_for_an_ipv6_address() -> None:
+    async with ipv6_host() as host:
+
+        async def find_problem(address: Address) -> str:
+            return (await gather_facts(host, address)).event.groups[0].problem
+
+        ip("addr", "flush", "dev", "eth0")
+        assert await find_problem(Address(VIP, 64, "eth0")) == ""
+        set_ipv6_sysctl("eth0", "disable_ipv6", 1)
+        assert await find_problem(Address(VIP, 64, "eth0")) == "address-ipv6-off"
+        assert await find_problem(Address("10.7.0.100", 24, "eth0")) == ""
+
+
+@case
 async def facts_list_source_address_and_ping_target() -> None:
     """Host facts give the interface, source address and ping target of a group with an IPv6 address."""
     async with ipv6_host() as host:
