@@ -161,8 +161,7 @@ class SystemdDriver:
             await asyncio.sleep(PENDING_POLL_S)
             result = await self._status(unit, is_exclusive)
         if result[0] is OperationOutcome.RUNNING:
-            with contextlib.suppress(DBusError):  # a refused reload says nothing about the unit
-                await self._install_drop_in(unit)
+            await self._install_drop_in(unit)
         return result
 
     async def _is_pending(self, unit: str, status: UnitResult) -> bool:
@@ -268,7 +267,8 @@ class SystemdDriver:
             path.write_text(text)
         except OSError:
             return  # start it anyway, although systemd may then restart it, or stop it before hbcored
-        await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+        with contextlib.suppress(DBusError):  # likewise if systemd refuses, as it does when /run is nearly full
+            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
 
     # -- D-Bus ---------------------------------------------------------------------------------------------------------
 

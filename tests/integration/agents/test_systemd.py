@@ -176,6 +176,11 @@ async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: F
     assert "Restart=no" not in (tmp_path / "srv.mount.d" / DROP_IN_NAME).read_text().splitlines()
 
 
+async def test_unit_starts_although_systemd_refuses_to_reload(units: SystemdDriver, there: FakeSystemd) -> None:
+    there.refuses_reload = True
+    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK
+
+
 async def test_adopted_unit_gets_the_drop_in_but_a_checked_one_does_not(
     units: SystemdDriver, there: FakeSystemd, address: Path, tmp_path: Path
 ) -> None:

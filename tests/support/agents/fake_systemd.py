@@ -38,6 +38,7 @@ class FakeSystemd:
         self._clients: set[asyncio.StreamWriter] = set()
         self.state = "inactive"
         self.job_result = "done"
+        self.refuses_reload = False
         self.signal_before_reply = False
         self.state_after_job = ""
         self.job_started = asyncio.Event()
@@ -88,6 +89,8 @@ class FakeSystemd:
             case "GetUnitProcesses":
                 processes = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
                 return Message.new_method_return(message, "a(sus)", [processes])
+            case "Reload" if self.refuses_reload:
+                return Message.new_error(message, f"{SYSTEMD_NAME}.DiskFull", "Refusing to reload")
             case "Reload":
                 return Message.new_method_return(message)
         return None
