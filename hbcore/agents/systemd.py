@@ -110,6 +110,14 @@ class SystemdDriver:
                 return outcome, code, args
         return None
 
+    async def is_active(self, unit: str, timeout_s: float) -> bool:
+        """True if systemd says that the unit is running."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                active_state = await self._read_property(unit, "ActiveState")
+            return exit_status.classify_unit_state(active_state) is OperationOutcome.RUNNING
+        return False
+
     async def is_empty(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit has no processes."""
         with contextlib.suppress(DBusError, OSError, EOFError):
@@ -136,6 +144,8 @@ class SystemdDriver:
 
     async def _stop(self, unit: str, is_exclusive: bool) -> UnitResult:
         """Stop a unit and verify its state, because it may have been restarted or may hang after the job."""
+        if is_exclusive and await self._has_lost_stop_command(unit):
+            return OperationOutcome.FAILED, "unit-state", {"unit": unit, "state": "masked"}
         try:
             job_result = await self._run_job("StopUnit", unit, "stop")
         except DBusError as error:
@@ -148,6 +158,14 @@ class SystemdDriver:
         if outcome is OperationOutcome.STOPPED:
             return job_result
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
+
+    async def _has_lost_stop_command(self, unit: str) -> bool:
+        """True if a masked service is active without a main process, so that its stop would do nothing, and succeed.
+
+        Masking discards ExecStop=, which is all that can stop containers or kernel threads.
+        """
+        is_masked = await self._read_property(unit, "LoadState") == "masked"
+        return bool(is_masked and await self._read_property(unit, "SubState") == "exited")
 
     async def _monitor(self, unit: str, is_exclusive: bool) -> UnitResult:
         """Return the status. A running unit gets the drop-in too, because an adopted one is never started.

@@ -34,6 +34,9 @@ _PROPERTIES = (
     "ConsistsOf",
     "TriggeredBy",
 )
+# These pull in whatever is enabled or listed in fstab, and most units depend on one of them (bootup(7)).
+_BOOT_STAGES = ("local-fs", "sysinit", "basic", "network", "network-online", "remote-fs", "multi-user", "graphical")
+_BOOT_TARGETS = frozenset(f"{stage}.target" for stage in _BOOT_STAGES)
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
 
@@ -124,9 +127,9 @@ def query_activations(names: Collection[str]) -> dict[str, UnitActivation]:
 
 
 def query_dependencies(names: Collection[str]) -> dict[str, SystemdUnit]:
-    """Like `query_units`, but add the services that the units pull in, directly or through other services.
+    """Like `query_units`, but add the services and targets that the units pull in, directly or not.
 
-    Targets are not followed, because they lead to everything that is enabled.
+    The targets of the boot sequence are left out, because a service is still enabled when its group is added.
     """
     units: dict[str, SystemdUnit] = {}
     requested: set[str] = set()
@@ -134,7 +137,8 @@ def query_dependencies(names: Collection[str]) -> dict[str, SystemdUnit]:
     while pending:
         units |= query_units(sorted(pending))
         requested |= pending
-        pending = {name for unit in units.values() for name in _select_services(unit.dependencies)} - requested
+        pulled_in = {name for unit in units.values() for name in unit.dependencies}
+        pending = {name for name in pulled_in if name.endswith((".service", ".target"))} - _BOOT_TARGETS - requested
     return units
 
 

@@ -41,6 +41,7 @@ esac
 EOF
 systemctl daemon-reload
 """
+DETACHED_UNIT = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=touch /run/detached\nExecStop=rm /run/detached"
 ADD_DEPENDENCY = r"printf '[Unit]\nWants=wrapper.service\n' >>/etc/systemd/system/app.service; systemctl daemon-reload"
 
 
@@ -114,6 +115,31 @@ def test_unit_that_pulls_in_another_before_its_mount_is_refused(servers: list[Co
     refused = node1.execute(f"hbctl group add systemd:app {mount} systemd:db --yes --json")
     assert refused.returncode == 1 and '"unit-order"' in refused.stdout
     add_group(node1, f"{mount} systemd:app systemd:db")
+
+
+def test_dependency_through_a_target_is_refused(servers: list[Container]) -> None:
+    node1, _ = servers
+    add_group(node1, "systemd:db")
+    node1.run("cd /etc/systemd/system; echo '[Unit]' >stack.target; systemctl add-wants stack.target db")
+    node1.run("systemctl add-wants app.service stack.target")
+    refused = node1.execute("hbctl group add systemd:app --yes --json")
+    assert refused.returncode == 1 and '"unit-dependency"' in refused.stdout
+    node1.run("systemctl add-wants sysinit.target db")
+    node1.run("hbctl group add systemd:apache2 --yes")
+
+
+def test_masked_unit_does_not_run_on_two_nodes(servers: list[Container]) -> None:
+    node1, node2 = servers
+    for server in servers:
+        server.path("/usr/lib/systemd/system/detached.service").write_text(DETACHED_UNIT)
+    add_group(node1, "apache2 systemd:detached")
+    node1.run("systemctl mask apache2; hbctl group move main node2 --yes")
+    assert node1.execute("pgrep apache2").returncode == 1
+    node1.run("systemctl unmask apache2")
+    node2.run("systemctl mask detached")
+    assert node2.execute("hbctl group move main node1 --yes").returncode == 1
+    assert not node1.path("/run/detached").exists()
+    assert "detached.service is masked" in node2.run("cat /var/log/ha-log")
 
 
 def test_fault_that_an_agent_ignores_in_a_probe_is_detected(servers: list[Container]) -> None:
