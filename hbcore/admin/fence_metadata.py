@@ -32,6 +32,7 @@ from hbcore.redact import MASK
 
 METADATA_TIMEOUT_S = 20.0
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests
+_NEEDS_UNFENCING = re.compile(r"""<action\b[^>]*\bautomatic=["'](1|true)["']""")  # how a fabric agent declares itself
 # How agents written with ClusterLabs' fencing library declare their description.
 _LIBRARY_SHORTDESC = re.compile(r"""\bdocs\[["']shortdesc["']\]\s*=\s*"([^"\n\\]+)""")
 
@@ -112,6 +113,8 @@ async def _consult_agent(device: FenceDevice, path: str) -> None:
     text = await _fetch_metadata(path)
     if (description := metadata.parse_ocf_xml(text)) is None:
         raise ControlError("fence-no-metadata", agent=device.agent)
+    if _NEEDS_UNFENCING.search(text) and not device.is_storage_fence:
+        raise ControlError("fencing-fabric", agent=device.agent)
     parameters = [parameter for parameter in description.parameters if parameter.name not in NOT_CONFIGURABLE]
     current = [parameter.name for parameter in parameters if not parameter.deprecated]
     given = dict(device.options) | {name: MASK for name, _ in device.secrets}

@@ -10,7 +10,7 @@
       node3: {agent: fence_scsi, devices: /dev/disk/by-id/wwn-0x5000c500a1b2c3d4}   # revokes disk access only
 
 Secrets must be in separate files, because hbcore.yaml is displayed, versioned and world-readable. Agent-specific
-options are not interpreted, except those for shared disks.
+options are not interpreted, except those for shared disks and fabric fencing.
 """
 
 from __future__ import annotations
@@ -29,6 +29,9 @@ from hbcore.redact import is_secret_name
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
 RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
+# These only disconnect a node, so the "on" that follows would reconnect it while it is still writing.
+FABRIC_AGENTS = ("fence_brocade", "fence_cisco_mds", "fence_compute", "fence_ifmib", "fence_sanbox2")
+FABRIC_OPTIONS = ("network_fencing", "network-fencing")  # of fence_azure_arm(8)
 DEVICE_KEYS = ("agent", "action", "timeout")  # all other keys are options of the agent
 ACTIONS = ("reboot", "off")
 TOGETHER = "together"
@@ -69,6 +72,8 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     if AGENT_NAME.fullmatch(agent) is None:
         report.error(line, "fencing-agent", node=node, agent=agent or "none")
         return None
+    if agent in FABRIC_AGENTS or entries.keys() & FABRIC_OPTIONS:
+        report.error(line, "fencing-fabric", agent=agent)
     action, _ = parse_choice(settings, "action", ACTIONS, report)
     timeout_ns = parse_duration_entry(settings, "timeout", report) or 60 * SECOND
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]

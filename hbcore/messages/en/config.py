@@ -460,6 +460,8 @@ YAML = {
     "`never_with`",
     "fencing-disks": "{agent} requires `devices`: a comma-separated list of shared disks, named as on every node "
     "(/dev/disk/by-id/wwn-...)",
+    "fencing-fabric": "{agent} would only disconnect the node, which could then write again once it is reconnected. "
+    "Use a device that powers it off, or fence_scsi, fence_mpath or fence_sbd",
     "fencing-key": "the `key` of {node} must be a lowercase hexadecimal number without 0x, not {key}. For "
     "fence_mpath, use the node's reservation_key from /etc/multipath.conf",
     "fencing-key-duplicate": "{node} and {other} have the same reservation key {key}, so fencing one would lock out "

@@ -145,6 +145,12 @@ def test_invalid_device_is_refused(place: Path, words: str, code: str) -> None:
     assert (place / "hbcore.yaml").read_text() == YAML
 
 
+def test_agent_that_declares_fabric_fencing_is_refused(place: Path) -> None:
+    (place.parent / "fence_pdu").write_text(AGENT.replace("<actions>", '<actions><action name="on" automatic="1"/>'))
+    exit_code, result = hbctl(place, "fence add node1 fence_pdu ip=a")
+    assert exit_code and result["error"]["code"] == "fencing-fabric"
+
+
 @pytest.mark.parametrize(("watchdog", "method"), [("", "manual"), ("watchdog /dev/watchdog\n", "watchdog")])
 def test_list_shows_the_method_of_a_majority_and_stonith_lines(place: Path, watchdog: str, method: str) -> None:
     (place / "ha.cf").write_text(f"{BASE['ha.cf']}node node3\n{watchdog}stonith_host * ipmilan node1 a secrecy\n")

@@ -70,6 +70,8 @@ def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
         ("node1: {agent: fence_a, ip: }", "fencing-value"),
         ("node1: {agent: fence_a, action: reset}", "yaml-choice"),
         ("node1: {agent: fence_a, timeout: soon}", "duration-bad"),
+        ("node1: {agent: fence_ifmib, plug: 1}", "fencing-fabric"),
+        ("node1: {agent: fence_azure_arm, network_fencing: 1}", "fencing-fabric"),
         ("node1: {agent: fence_scsi}", "fencing-disks"),
         ("node1: {agent: fence_sbd, port: node1}", "fencing-disks"),
         ("node1: {agent: fence_mpath, devices: /dev/dm-1}", "fencing-key"),
