@@ -281,12 +281,16 @@ class UmlCluster:
         self._directory.mkdir(parents=True, exist_ok=True)
         source = Path(__file__).with_name("uml_registers.c")
         subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._preload_library, source], check=True)
-        for name in self._names:
-            self._start(name)
-        for hub in self._hubs:
-            hub.start()
-        for name in self._names:
-            self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
+        try:
+            for name in self._names:
+                self._start(name)
+            for hub in self._hubs:
+                hub.start()
+            for name in self._names:
+                self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
+        except BaseException:  # the guests would outlive the test run
+            UmlCluster.__exit__(self, None, None, None)
+            raise
         return self
 
     def __exit__(
