@@ -83,9 +83,8 @@ class ResourceState(Struct):
     is_obsolete: bool = False  # a change of the configuration requires its stop
     is_deferred: bool = False  # it is new, or follows a new resource, and must not start yet
     is_unprobed: bool = False  # it is deferred, and counts as stopped only because this group has not started it
-    lacks_software: bool = (
-        False  # the OCF agent said "not installed" before any start, and has refused everything since
-    )
+    # The OCF agent reported "not installed" before any start, and has returned only hard errors since.
+    lacks_software: bool = False
     finding: MonitorFinding | None = None
     has_timed_out: bool = False  # the last status action had no result, and is repeated once
     verified_ns: int = 0  # when the status last said "running"
