@@ -23,16 +23,13 @@ from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.fence_devices import AGENT_NAME, DEVICE_KEYS
 from hbcore.config.syntax.lines import find_closest
-from hbcore.daemon.drivers.fencing import run_fence_agent
+from hbcore.daemon.drivers.fencing import declares_fabric_fencing, fetch_metadata, run_fence_agent
 from hbcore.host.fence_agent_paths import SEARCH_PATH
-from hbcore.host.process.run import run_process
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import STORAGE_FENCE_AGENTS, FenceDevice, Severity
 from hbcore.redact import MASK
 
-METADATA_TIMEOUT_S = 20.0
 NOT_CONFIGURABLE = ("action", "help", "version")  # each would replace the operation that hbcored requests
-_NEEDS_UNFENCING = re.compile(r"""<action\b[^>]*\bautomatic=["'](1|true)["']""")  # how a fabric agent declares itself
 # How agents written with ClusterLabs' fencing library declare their description.
 _LIBRARY_SHORTDESC = re.compile(r"""\bdocs\[["']shortdesc["']\]\s*=\s*"([^"\n\\]+)""")
 
@@ -60,7 +57,7 @@ def _read_summary(path: Path) -> str:
 def describe_agent(agent: str) -> AgentDetails:
     """Return an agent's description and current parameters. Raises ControlError if it is missing or has no metadata."""
     path = _find_agent(agent)
-    if (description := metadata.parse_ocf_xml(asyncio.run(_fetch_metadata(path)))) is None:
+    if (description := metadata.parse_ocf_xml(asyncio.run(fetch_metadata(path)))) is None:
         raise ControlError("fence-no-metadata", agent=agent)
     parameters = [
         AgentParameter(
@@ -110,10 +107,10 @@ def _find_agent(agent: str) -> str:
 
 
 async def _consult_agent(device: FenceDevice, path: str) -> None:
-    text = await _fetch_metadata(path)
+    text = await fetch_metadata(path)
     if (description := metadata.parse_ocf_xml(text)) is None:
         raise ControlError("fence-no-metadata", agent=device.agent)
-    if _NEEDS_UNFENCING.search(text) and not device.is_storage_fence:
+    if declares_fabric_fencing(text) and not device.is_storage_fence:
         raise ControlError("fencing-fabric", agent=device.agent)
     parameters = [parameter for parameter in description.parameters if parameter.name not in NOT_CONFIGURABLE]
     current = [parameter.name for parameter in parameters if not parameter.deprecated]
@@ -131,14 +128,3 @@ async def _consult_agent(device: FenceDevice, path: str) -> None:
         code, output = await run_fence_agent(without_secrets, "validate-all")
         if code:
             raise ControlError("fence-params-rejected", agent=device.agent, error=output)
-
-
-async def _fetch_metadata(path: str) -> str:
-    result = await run_process(
-        [path],
-        METADATA_TIMEOUT_S,
-        stdin=b"action=metadata\n",
-        env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
-        max_stdout=metadata.MAX_SOURCE_BYTES,
-    )
-    return result.stdout.decode("utf-8", "replace")

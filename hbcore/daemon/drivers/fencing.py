@@ -42,6 +42,9 @@ SELF_FENCE_WAIT_S = 3 * KEY_POLL_INTERVAL_S
 MAX_ERROR_CHARS = 300  # characters of an agent's error that are shown
 MAX_STDERR_BYTES = 65536
 MAX_SBD_DUMP_BYTES = 65536
+METADATA_TIMEOUT_S = 20.0
+MAX_METADATA_BYTES = 1 << 20
+_NEEDS_UNFENCING = re.compile(r"""<action\b[^>]*\bautomatic=["'](1|true)["']""")  # how a fabric agent declares itself
 SBD_POWER_TIMEOUT = "30"  # seconds; the default of fence_sbd(8)
 
 
@@ -87,6 +90,7 @@ class Fencer:
         self._step = step
         self._spawn = spawn
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
+        self._agent_errors: dict[str, str] = {}  # the latest result of `check_agent_kind`, by agent
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
 
@@ -147,6 +151,7 @@ class Fencer:
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while True:
             self._check_due.clear()
+            self._agent_errors.clear()  # an agent may have been installed or replaced
             for device in self._list_peer_devices():
                 await self._check(device, is_running)
             self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
@@ -155,10 +160,16 @@ class Fencer:
                 async with asyncio.timeout(RECHECK_INTERVAL_S if is_failing else CHECK_INTERVAL_S):
                     await self._check_due.wait()
 
+    async def _check_agent(self, device: FenceDevice) -> str:
+        """Like `check_agent_kind`, but reuse the result of the periodic check, so that fencing is not delayed."""
+        if device.agent not in self._agent_errors:
+            self._agent_errors[device.agent] = await check_agent_kind(device)
+        return self._agent_errors[device.agent]
+
     async def _check(self, device: FenceDevice, is_running: Callable[[str], bool]) -> None:
         code, output = await run_fence_agent(device, "monitor")
         error = output if code else await check_sbd_timeouts(device)
-        if error:
+        if error := error or await self._check_agent(device):
             self._record(device, error)
             return
         for attempt in range(MAX_ATTEMPTS):  # `monitor` does not check the node's port
@@ -206,7 +217,10 @@ class Fencer:
         """Query the node's power state without changing it, and report success if the node is already off."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
-            off_errors = [_check_sbd(request, [device]) or await _verify_already_off(device) for device in devices]
+            off_errors = [
+                _check_sbd(request, [device]) or await self._check_agent(device) or await _verify_already_off(device)
+                for device in devices
+            ]
             if not any(off_errors):
                 self._report_success(request, devices)
                 return
@@ -225,9 +239,10 @@ class Fencer:
                 break
 
     async def _power_off(self, device: FenceDevice, canceled: asyncio.Event) -> str:
+        if error := await self._check_agent(device):
+            return error
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(canceled.wait(), device.delay_ns / SECOND)
-        error = ""
         for _ in range(MAX_ATTEMPTS):
             if canceled.is_set() or device not in self.results:
                 return "cancelled"
@@ -316,6 +331,37 @@ async def _verify_already_off(device: FenceDevice) -> str:
         return coded("fence-sbd-unreadable")
     await asyncio.sleep(msgwait_s)
     return await verify_off(device)
+
+
+async def check_agent_kind(device: FenceDevice) -> str:
+    """Return an error if the agent's metadata says that it only disconnects a node, or else "".
+
+    As in Pacemaker, an agent without metadata counts as a power switch.
+    """
+    path = shutil.which(device.agent, path=SEARCH_PATH)
+    if path is None or device.is_storage_fence:
+        return ""
+    with contextlib.suppress(OSError):  # `run_fence_agent` reports that
+        if declares_fabric_fencing(await fetch_metadata(path, min(device.timeout_ns / SECOND, METADATA_TIMEOUT_S))):
+            return coded("fencing-fabric", agent=device.agent)
+    return ""
+
+
+def declares_fabric_fencing(metadata: str) -> bool:
+    """True if a fence agent's XML metadata asks for automatic unfencing."""
+    return _NEEDS_UNFENCING.search(metadata) is not None
+
+
+async def fetch_metadata(path: str, timeout_s: float = METADATA_TIMEOUT_S) -> str:
+    """Return the XML metadata of a fence agent, which contacts no device. Raises OSError if it cannot run."""
+    result = await run_process(
+        [path],
+        timeout_s,
+        stdin=b"action=metadata\n",
+        env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
+        max_stdout=MAX_METADATA_BYTES,
+    )
+    return result.stdout.decode("utf-8", "replace")
 
 
 async def check_sbd_timeouts(device: FenceDevice) -> str:

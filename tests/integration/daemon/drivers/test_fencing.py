@@ -18,7 +18,9 @@ from hbcore.model.events import Event, FenceFinished
 from tests.support.wait import async_until
 
 AGENT_SCRIPT = """#!/bin/sh
-read -r action; cat >"$0.given"; echo "$action" >>"$0.log"
+read -r action
+[ "$action" = action=metadata ] && exec cat "$0.xml"
+cat >"$0.given"; echo "$action" >>"$0.log"
 case $action in
 action=status) exit {status} ;;
 action=off) {off} ;;
@@ -39,10 +41,12 @@ def write_agent(folder: Path, name: str = "fence_a", status: int = 2, off: str =
     return path
 
 
-async def run_fence(*devices: FenceDevice) -> FenceFinished:
+async def run_fence(*devices: FenceDevice, status_only: bool = False) -> FenceFinished:
     results: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
-    fencing.Fencer(devices, lambda *events: results.extend(events), jobs.append).fence(FenceNode("node1", 7))
+    fencing.Fencer(devices, lambda *events: results.extend(events), jobs.append).fence(
+        FenceNode("node1", 7, status_only)
+    )
     await jobs[0]
     (event,) = results
     assert isinstance(event, FenceFinished)
@@ -88,6 +92,13 @@ async def test_secret_is_read_from_a_private_file_and_redacted_in_errors(bin: Pa
     error = (await run_fence(device)).error
     assert "password=***" in error and "hunter2" not in error
     assert "password=hunter2" in (bin / "fence_a.given").read_text()
+
+
+@pytest.mark.parametrize("status_only", [False, True])
+async def test_agent_that_declares_fabric_fencing_is_not_used(bin: Path, status_only: bool) -> None:
+    write_agent(bin).with_suffix(".xml").write_text('<actions><action name="on" automatic="1"/></actions>')
+    assert (await run_fence(FenceDevice("node1", "fence_a"), status_only=status_only)).error
+    assert not (bin / "fence_a.log").exists()
 
 
 async def test_hung_agent_times_out(bin: Path) -> None:
