@@ -163,6 +163,7 @@ class Engine:
             membership,
             former_macs=stored.own_macs,
             version=version,
+            servers=stored.servers,
             exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )
@@ -314,6 +315,7 @@ class Engine:
             self._reset_caches()
         if self.state.former_exclusive_keys:
             clearance.forget_former_resources(self.state)
+        clearance.forget_former_servers(self.state, now_ns)
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         effects += replication.advance(self.state, now_ns)

@@ -185,6 +185,8 @@ class EngineState:
         durable_seq: Sequence number of the last state write that succeeded.
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
+        servers: The nodes that may be running resources. A server that was made a witness remains among them until
+            it has stopped its groups.
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
@@ -214,6 +216,7 @@ class EngineState:
     durable_seq: int = 0
     failed_seq: int = 0
     alarm_flags: int = 0
+    servers: tuple[str, ...] = ()
     exclusive_keys: tuple[int, ...] = ()
     former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
@@ -410,7 +413,7 @@ class EngineState:
             return True
         if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
             return True
-        if peer.name in self.config.witnesses or peer.left:
+        if peer.name not in self.servers or peer.left:
             return False
         if report is not None and report.digest == group.digest:
             return False
@@ -564,7 +567,7 @@ class EngineState:
         """
         current = self.own_macs
         former = tuple(mac for mac in self.former_macs if mac not in current)
-        known = all(peer.macs for name, peer in self.peers.items() if name not in self.config.witnesses)
+        known = all(peer.macs for name, peer in self.peers.items() if name in self.servers)
         return (*self.peer_macs, *former) if known and self.peer_macs else ()
 
     def mode(self) -> NodeMode:
@@ -796,6 +799,7 @@ class EngineState:
             keys,
             self.known_timers,
             self.unverified_replicas,
+            self.servers,
         )
 
 

@@ -88,6 +88,28 @@ def forget_former_resources(state: EngineState) -> None:
         state.former_exclusive_keys = ()
 
 
+def note_servers(state: EngineState) -> None:
+    """After a change of the configuration, update `state.servers`. A peer does not leave them by becoming a witness."""
+    former = state.peers.keys() & state.servers
+    state.servers = tuple(sorted(former.union(state.config.resource_nodes)))
+
+
+def forget_former_servers(state: EngineState, now_ns: int) -> None:
+    """Remove the witnesses that have stopped their groups from `state.servers`."""
+    for witness in state.config.witnesses:
+        if witness in state.servers and _has_become_witness(state, state.peers[witness], now_ns):
+            state.servers = tuple(name for name in state.servers if name != witness)
+
+
+def _has_become_witness(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    report = peer.report
+    if peer.state(now_ns) not in REACHABLE_STATES or report.mode is NodeMode.JOINING:
+        return False
+    if (report.config_version, report.config_digest) != (state.config.version, state.config_sync.digest):
+        return False
+    return all(group.state is GroupRunState.STOPPED and group.digest != NOT_APPLIED for group in report.groups)
+
+
 def update(state: EngineState, group: Group, now_ns: int) -> None:
     """Clear the group's resources if no other node needs to be waited for."""
     if group.is_cleared:
@@ -131,7 +153,7 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
     outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return [name for name in outdated if not runs_nothing(state, state.peers[name], now_ns)] or outdated
-    servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+    servers = [peer for name, peer in state.peers.items() if name in state.servers]
     unfenced = state.unfenced_nodes(now_ns)
     return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
 
@@ -141,7 +163,7 @@ def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
 
     Services wait for a live peer's probes, but only for the grace period. Addresses wait while it may have them.
     """
-    if peer.name in state.config.witnesses:
+    if peer.name not in state.servers:
         return False
     is_live = peer.state(now_ns) in REACHABLE_STATES
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
@@ -250,7 +272,7 @@ def _list_successors(state: EngineState, group: Group) -> list[Group]:
 
 def _awaits_other_version(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a server with another version may have the group's new addresses, which it has no reason to give up."""
-    servers = [peer for name, peer in state.peers.items() if name not in state.config.witnesses]
+    servers = [peer for name, peer in state.peers.items() if name in state.servers]
     differing = [peer for peer in servers if peer.report.config_version != state.config.version]
     return any(_may_have_addresses(state, peer, group, now_ns) for peer in differing)
 
@@ -261,7 +283,7 @@ def _is_version_distributed(state: EngineState, now_ns: int) -> bool:
     outdated = [peer for peer in state.peers.values() if peer.report.config_version.number < number]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return False
-    return all(peer.name in state.config.witnesses or runs_nothing(state, peer, now_ns) for peer in outdated)
+    return all(peer.name not in state.servers or runs_nothing(state, peer, now_ns) for peer in outdated)
 
 
 def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -281,7 +303,7 @@ def list_nodes_to_fence(state: EngineState, group: Group, now_ns: int) -> list[s
     if not live_peers.isdisjoint(state.active_nodes(group, now_ns)):
         return []
     peers = [state.peers[node] for node in list_obstacles(state, group, now_ns) if node not in live_peers]
-    peers = [peer for peer in peers if peer.name not in state.config.witnesses and not state.is_known_off(peer)]
+    peers = [peer for peer in peers if peer.name in state.servers and not state.is_known_off(peer)]
     if all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
         return [peer.name for peer in peers]
     return []

@@ -61,7 +61,7 @@ def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[s
         name
         for name, peer in state.peers.items()
         if name not in frozen
-        and not (has_majority and (name in state.config.witnesses or peer.left or _is_off(state, peer, now_ns)))
+        and not (has_majority and (name not in state.servers or peer.left or _is_off(state, peer, now_ns)))
     ]
 
 
@@ -140,11 +140,7 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
     instances = find_instances(state, group, now_ns)
     if len(instances) > 1:
         return DUPLICATE, instances
-    servers = [
-        peer
-        for name, peer in state.peers.items()
-        if name not in state.config.witnesses and not _is_off(state, peer, now_ns)
-    ]
+    servers = [peer for name, peer in state.peers.items() if name in state.servers and not _is_off(state, peer, now_ns)]
     probing = [] if group.lifecycle.fully_probed else [state.node_name]
     silent = []
     for peer in servers:

@@ -204,6 +204,43 @@ def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: 
     assert nodes_running(sim) == (["node2"] if fencing else ["node1"])
 
 
+def make_first_node_a_witness(config: ClusterConfig, group: GroupDef) -> ClusterConfig:
+    return replace(config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: bool) -> None:
+    config = database_config()
+    sim = MajoritySim(config)
+    sim.partition(1)
+    run_exclusively(sim, 2)
+    reload(sim, make_first_node_a_witness(config, other_group(config)), 2, 3)
+    if reboots:
+        for number in (2, 3):
+            sim.node(number).power_off()
+            sim.node(number).boot()
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert nodes_running(sim) == ["node1"]
+
+    sim.node(1).power_off()
+    run_exclusively(sim, 2)
+    command(sim, 2, "fence", "node1", "")
+    assert nodes_running(sim) == ["node2"]
+
+
+def test_renamed_group_does_not_wait_for_a_server_that_was_lost_after_it_became_a_witness() -> None:
+    config = database_config()
+    sim = MajoritySim(config)
+    reload(sim, make_first_node_a_witness(config, config.groups[0]))
+    run_exclusively(sim, 3)
+    sim.node(1).power_off()
+    reload(sim, make_first_node_a_witness(config, other_group(config)), 2, 3)
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == ["node2"]
+    command(sim, 2, "group-stop", group="other")
+    assert nodes_running(sim) == []
+
+
 @with_majority
 @pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
 def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
