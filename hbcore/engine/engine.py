@@ -289,7 +289,8 @@ class Engine:
                 # Backdated, because the vote predates every event of this engine.
                 group.election.vote_for(state.config.name_of(vote - 1), now_ns - 1)
             # A server that was reconfigured as a witness may still run the groups that it held.
-            if state.is_witness and not group.ownership.assigned and group.election.vote != state.node_name:
+            was_owner = group.ownership.assigned or group.election.vote == state.node_name
+            if state.is_witness and not was_owner and group.written_record is None and not group.frozen:
                 group.lifecycle.skip_probe()
             if not resumed and group.exclusive:  # ownership ends with hbcored: the node may have been fenced since
                 group.ownership.lose(group.ownership.epoch)

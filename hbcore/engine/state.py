@@ -374,7 +374,7 @@ class EngineState:
         """Return the lost nodes that may be running an exclusive group that has no live owner. Majority mode only.
 
         These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
-        has this node's vote and any non-witness node that is not known to have checked for the group's resources.
+        has this node's vote and any server that is not known to have checked for the group's resources.
         """
         if not (group.exclusive or group.frozen) or group.holds_lease:
             return []
@@ -562,7 +562,7 @@ class EngineState:
     def cluster_macs(self) -> tuple[bytes, ...]:
         """The MAC addresses whose probe replies count as coming from another cluster node.
 
-        The result is empty until the addresses of all non-witness peers are known. It includes former addresses of this
+        The result is empty until the addresses of all other servers are known. It includes former addresses of this
         node: if one of them replies, it belongs to the machine from which this one was cloned (docs/decisions/0014).
         """
         current = self.own_macs

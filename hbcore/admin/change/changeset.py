@@ -482,7 +482,9 @@ def prepare(
         rollout.witnesses = new_config.witnesses
         if policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
             rollout.detach_unreachable(compute_wire_digest(after))
-        _require_no_lockout(rollout, parse_draft(before), new_config)
+        old_config = parse_draft(before)
+        _require_no_lockout(rollout, old_config, new_config)
+        _require_no_lost_witness(rollout, old_config, new_config)
         validations = _validate_on_all_nodes(config_dir, rollout, after, node_change, ha_cf)
     if has_changes and (latest := store.read_committed()).number > head.number:
         raise _make_conflict_error(latest)
@@ -595,6 +597,13 @@ def _require_no_lost_stop(draft: Changeset) -> None:
     for name, old_name in draft.renamed_groups.items():
         if old_name in held:
             raise ControlError("change-would-start", group=old_name, name=name)
+
+
+def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:
+    """Refuse to turn a lost server into a witness. Only the others' state files would tell that it may run groups."""
+    for node in rollout.down_nodes:
+        if node in old_config.resource_nodes and node in new_config.witnesses and node not in rollout.confirmed_down:
+            raise ControlError("node-remove-unfenced", node=node)
 
 
 def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

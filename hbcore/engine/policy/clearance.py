@@ -89,7 +89,7 @@ def forget_former_resources(state: EngineState) -> None:
 
 
 def note_servers(state: EngineState) -> None:
-    """After a change of the configuration, update `state.servers`. A peer does not leave them by becoming a witness."""
+    """After a change of the configuration, update `state.servers`. A peer that has become a witness stays in it."""
     former = state.peers.keys() & state.servers
     state.servers = tuple(sorted(former.union(state.config.resource_nodes)))
 

@@ -126,7 +126,7 @@ def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
 def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> None:
     """Track whether this node knows on which nodes an exclusive group's resources may be running.
 
-    The result goes into `group.is_located`. Every non-witness node must be accounted for, by this node or by a
+    The result goes into `group.is_located`. Every server must be accounted for, by this node or by a
     live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
     deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """

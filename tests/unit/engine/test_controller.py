@@ -228,6 +228,36 @@ def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: b
     assert nodes_running(sim) == ["node2"]
 
 
+def restart_with(sim: MajoritySim, number: int, config: ClusterConfig) -> None:
+    machine = sim.node(number)
+    machine.kill_hbcored()
+    machine.config = config
+    machine.start_hbcored()
+    run_exclusively(sim, 3)
+
+
+def test_new_witness_remembers_its_failed_stop_across_restarts() -> None:
+    config = database_config()
+    sim = MajoritySim(config)
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    reload(sim, make_first_node_a_witness(config, other_group(config)))
+    run_exclusively(sim, 5)
+    for _ in range(2):
+        restart_with(sim, 1, sim.node(1).config)
+    assert nodes_running(sim) == ["node1"]
+
+
+def test_owner_that_became_a_witness_during_maintenance_reports_its_service() -> None:
+    config = replace(database_config(), version=ConfigVersion(2))
+    sim = MajoritySim(database_config())
+    command(sim, 1, "maintenance-on")
+    for number in (1, 2, 3):
+        restart_with(sim, number, make_first_node_a_witness(config, config.groups[0]))
+    command(sim, 2, "maintenance-off")
+    run_exclusively(sim, 5)
+    assert len(nodes_running(sim)) == 1
+
+
 def test_renamed_group_does_not_wait_for_a_server_that_was_lost_after_it_became_a_witness() -> None:
     config = database_config()
     sim = MajoritySim(config)
