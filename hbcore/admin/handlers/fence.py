@@ -53,8 +53,8 @@ from hbcore.config.parsers.params import FILE_SUFFIX
 from hbcore.daemon.drivers.fencing import (
     EXIT_OFF,
     batch_devices,
-    check_agent_kind,
     check_sbd_timeouts,
+    find_fabric_error,
     resolve_secret_paths,
     run_fence_agent,
 )
@@ -349,7 +349,7 @@ async def _check_locally(
             (resolved,) = resolve_secret_paths((replace(device, timeout_ns=timeout_ns),), context.config_dir)
             code, output = await run_fence_agent(resolved, "status")
         error = await check_sbd_timeouts(device) if code in (0, EXIT_OFF) else output
-        error = error or await check_agent_kind(resolved)
+        error = error or await find_fabric_error(resolved)
         if not error:
             return FenceCheck(device=info, checked_from=local_node, power="off" if code else "on")
         return FenceCheck(device=info, checked_from=local_node, error=make_message("fence-agent-failed", error=error))

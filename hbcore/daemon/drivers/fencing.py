@@ -90,7 +90,7 @@ class Fencer:
         self._step = step
         self._spawn = spawn
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
-        self._agent_errors: dict[str, str] = {}  # the latest result of `check_agent_kind`, by agent
+        self._fabric_errors: dict[str, str] = {}  # the result of `find_fabric_error`, by agent
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
 
@@ -151,7 +151,6 @@ class Fencer:
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while True:
             self._check_due.clear()
-            self._agent_errors.clear()  # an agent may have been installed or replaced
             for device in self._list_peer_devices():
                 await self._check(device, is_running)
             self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
@@ -160,16 +159,22 @@ class Fencer:
                 async with asyncio.timeout(RECHECK_INTERVAL_S if is_failing else CHECK_INTERVAL_S):
                     await self._check_due.wait()
 
-    async def _check_agent(self, device: FenceDevice) -> str:
-        """Like `check_agent_kind`, but reuse the result of the periodic check, so that fencing is not delayed."""
-        if device.agent not in self._agent_errors:
-            self._agent_errors[device.agent] = await check_agent_kind(device)
-        return self._agent_errors[device.agent]
+    async def _recall_fabric_error(self, device: FenceDevice) -> str:
+        """Like `find_fabric_error`, but reuse the result of the periodic check, so that fencing is not delayed."""
+        if device.agent not in self._fabric_errors:
+            self._fabric_errors[device.agent] = await find_fabric_error(device)
+        return self._fabric_errors[device.agent]
 
     async def _check(self, device: FenceDevice, is_running: Callable[[str], bool]) -> None:
+        # An error is kept, because a later request for the metadata could time out.
+        error = self._fabric_errors.get(device.agent) or await find_fabric_error(device)
+        self._fabric_errors[device.agent] = error
+        if error:
+            self._record(device, error)
+            return
         code, output = await run_fence_agent(device, "monitor")
         error = output if code else await check_sbd_timeouts(device)
-        if error := error or await self._check_agent(device):
+        if error:
             self._record(device, error)
             return
         for attempt in range(MAX_ATTEMPTS):  # `monitor` does not check the node's port
@@ -218,7 +223,9 @@ class Fencer:
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             off_errors = [
-                _check_sbd(request, [device]) or await self._check_agent(device) or await _verify_already_off(device)
+                _check_sbd(request, [device])
+                or await self._recall_fabric_error(device)
+                or await _verify_already_off(device)
                 for device in devices
             ]
             if not any(off_errors):
@@ -239,7 +246,7 @@ class Fencer:
                 break
 
     async def _power_off(self, device: FenceDevice, canceled: asyncio.Event) -> str:
-        if error := await self._check_agent(device):
+        if error := await self._recall_fabric_error(device):
             return error
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(canceled.wait(), device.delay_ns / SECOND)
@@ -333,7 +340,7 @@ async def _verify_already_off(device: FenceDevice) -> str:
     return await verify_off(device)
 
 
-async def check_agent_kind(device: FenceDevice) -> str:
+async def find_fabric_error(device: FenceDevice) -> str:
     """Return an error if the agent's metadata says that it only disconnects a node, or else "".
 
     As in Pacemaker, an agent without metadata counts as a power switch.
