@@ -160,7 +160,7 @@ class SystemdDriver:
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
 
     async def _has_lost_stop_command(self, unit: str) -> bool:
-        """True if a masked service is active without a main process, so that its stop would do nothing, and succeed.
+        """True if a masked service is active but has exited, so that its stop would do nothing, and succeed.
 
         Masking discards ExecStop=, which is all that can stop containers or kernel threads.
         """
@@ -285,8 +285,10 @@ class SystemdDriver:
             path.write_text(text)
         except OSError:
             return  # start it anyway, although systemd may then restart it, or stop it before hbcored
-        with contextlib.suppress(DBusError):  # likewise if systemd refuses, as it does when /run is nearly full
+        try:
             await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+        except DBusError:  # likewise if systemd refuses, as it does when /run is nearly full
+            path.unlink(missing_ok=True)  # so that the next monitor tries again
 
     # -- D-Bus ---------------------------------------------------------------------------------------------------------
 

@@ -176,9 +176,16 @@ async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: F
     assert "Restart=no" not in (tmp_path / "srv.mount.d" / DROP_IN_NAME).read_text().splitlines()
 
 
-async def test_unit_starts_although_systemd_refuses_to_reload(units: SystemdDriver, there: FakeSystemd) -> None:
+async def test_unit_starts_although_systemd_refuses_to_reload(
+    units: SystemdDriver, there: FakeSystemd, tmp_path: Path
+) -> None:
+    drop_in = tmp_path / f"{UNIT}.d" / DROP_IN_NAME
     there.refuses_reload = True
     assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK
+    assert not drop_in.exists()
+    there.refuses_reload = False
+    await units.run(UNIT, "status", 5)
+    assert drop_in.exists()
 
 
 async def test_adopted_unit_gets_the_drop_in_but_a_checked_one_does_not(
