@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import Counter
 from pathlib import Path
 
 import msgspec
@@ -62,7 +63,9 @@ class Auditor:
             assert group_status(self._c, node)["node"] == HOST[owner], group_status(self._c, node)
             self._check_processes(node, is_owner=node == owner)
             self._check_kernel(node, is_owner=node == owner)
-            assert read_mounts(self._c, node) == self._mounts[node]
+            # A mount that the node has inherited from the host can vanish when another program removes it there.
+            leaked = Counter(read_mounts(self._c, node)) - Counter(self._mounts[node])
+            assert not leaked, leaked
             self._check_state_files(self._c.directory(node, "state"))
             self._check_logs(node, self._c.directory(node, "log"))
             self._check_replay(self._c.directory(node, "state") / RECORDINGS_DIR)
