@@ -224,6 +224,8 @@ class ResourceRunner:
                 result, script_result = await self._run_agent(agent, request)
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
                     result, script_result = failure
+                elif operation == "stop" and result[0] is OperationOutcome.OK and is_exclusive:
+                    result = await self._detect_ignored_stop(agent, request) or result
         return self._finish_operation(request, requested_ns, result, script_result)
 
     async def run_addresses(
@@ -378,7 +380,7 @@ class ResourceRunner:
         result = await self._execute_script(agent, request)
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
         unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
-        if unit and not agent.args and await self._get_systemd().is_active(unit, timeout_s):
+        if unit and self._find_own_unit(agent, request) and await self._get_systemd().is_active(unit, timeout_s):
             # Stock init scripts succeed without doing anything if the unit is masked or one of their files is missing.
             return await self._get_systemd().run(unit, "stop", timeout_s, is_exclusive=request.is_exclusive), result
         if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):
@@ -400,6 +402,26 @@ class ResourceRunner:
             return None
         return OperationOutcome.OK if request.operation == "stop" else outcome, code, args
 
+    def _find_own_unit(self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation) -> str:
+        """Return the unit that runs exactly this resource, or "". A script's arguments may select one instance."""
+        return find_unit_name(agent) if self._has_systemd and not request.resource.args else ""
+
+    async def _detect_ignored_stop(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
+    ) -> OperationResult | None:
+        """Return a failure if the stopped unit of an init script has processes, and the script says "running".
+
+        Stock scripts exit with 0 for every action if one of their files is missing. systemd then kills nothing.
+        """
+        unit = self._find_own_unit(agent, request)
+        script = find_init_script(unit) if unit else None
+        if script is None or await self._get_systemd().is_empty(unit, request.timeout_ns / 1e9):
+            return None
+        status = await self._execute_script(script, replace(request, operation="status"), SYSTEMCTL_SKIP_REDIRECT="1")
+        if status.outcome not in RUNNING_OUTCOMES:
+            return None
+        return OperationOutcome.FAILED, "unit-ignored-stop", {"unit": unit, "path": str(script.path)}
+
     async def _detect_dead_service(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
     ) -> tuple[OperationResult, ScriptResult] | None:
@@ -411,7 +433,7 @@ class ResourceRunner:
         systemd never runs that action, so it may be broken. While the unit has processes, which may be mere helpers,
         the script is therefore believed only if it has said "running" since the last start.
         """
-        unit = find_unit_name(agent) if self._has_systemd and not request.resource.args else ""
+        unit = self._find_own_unit(agent, request)
         script = find_init_script(unit) if unit else None
         if script is None:
             return None

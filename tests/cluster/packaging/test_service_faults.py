@@ -82,6 +82,16 @@ def test_helper_process_does_not_hide_a_dead_service(servers: list[Container]) -
     until(lambda: node1.run("cat /run/legacy", check=False) not in ("", pid), 40, 1)
 
 
+@pytest.mark.parametrize("spec", ["legacy", "systemd:legacy"])
+def test_service_whose_script_ignores_the_stop_does_not_run_on_two_nodes(servers: list[Container], spec: str) -> None:
+    node1, node2 = servers
+    add_group(node1, spec)
+    node1.run("sed -i '1a test -x /usr/sbin/removed || exit 0' /etc/init.d/legacy")
+    assert node1.execute("hbctl group move main node2 --yes").returncode == 1
+    node1.run("kill -0 $(cat /run/legacy)")
+    assert not node2.path("/run/legacy").exists()
+
+
 def test_group_moves_when_its_unit_is_uninstalled(servers: list[Container]) -> None:
     node1, node2 = servers
     add_group(node1, "systemd:db")
