@@ -38,6 +38,7 @@ PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
     "web": lambda cmdline: WEB_SERVER_CMDLINE.match(cmdline) is not None,
     "all": lambda cmdline: True,
 }
+PF_FORKNOEXEC = 0x40  # a flag in /proc/PID/stat (linux/sched.h)
 SINGLE_PROCESS_KINDS = ("daemon", "pulse")
 
 
@@ -211,11 +212,10 @@ class LabNode:
         pids = []
         for pid in self.container.list_pids():
             with suppress(OSError):
-                cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
-                if not cmdline or not PROCESS_MATCHERS[kind](cmdline):  # a zombie's command line is empty
+                if kind in SINGLE_PROCESS_KINDS and _is_copy_of_parent(pid):
                     continue
-                # Between fork and exec, an agent or helper still has the command line of the process that starts it.
-                if kind not in SINGLE_PROCESS_KINDS or _read_parent_cmdline(pid) != cmdline:
+                cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
+                if cmdline and PROCESS_MATCHERS[kind](cmdline):  # a zombie's command line is empty
                     pids.append(pid)
         return pids
 
@@ -237,10 +237,14 @@ class LabNode:
         return sorted(signaled)
 
 
-def _read_parent_cmdline(pid: int) -> bytes:
-    """Return the command line of a process's parent. Raises OSError if either has exited."""
-    parent = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
-    return Path(f"/proc/{parent}/cmdline").read_bytes()
+def _is_copy_of_parent(pid: int) -> bool:
+    """True between fork and exec, when an agent or helper still has the command line of the process that starts it.
+
+    Equal command lines alone are no proof: a successor of hbcored can have that of its predecessor.
+    Raises OSError if the process has exited.
+    """
+    flags = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6]
+    return bool(int(flags) & PF_FORKNOEXEC)
 
 
 def is_stopped(pid: int) -> bool:
