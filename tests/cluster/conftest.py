@@ -45,6 +45,14 @@ def lab() -> Iterator[Cluster]:
         yield cluster
 
 
+@pytest.fixture(scope="module")
+def shared_lab() -> Iterator[Cluster]:
+    """Like `lab`, but one for the whole module, for tests that leave nothing behind that affects the others."""
+    with Cluster(command=()) as cluster:
+        cluster.start()
+        yield cluster
+
+
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     """A newly started tutorial cluster with the service on node1."""

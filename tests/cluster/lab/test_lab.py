@@ -98,36 +98,39 @@ def count_delivered(c: Cluster, source: str, target: str, port: int, group: str 
     return int(result.out)
 
 
-def test_node_has_its_own_hostname_network_processes_and_files(lab: Cluster) -> None:
-    assert lab.run("node2", "uname", "-n").out == "node2.xiaofei.com\n"
-    assert "192.168.100.2/24 brd 192.168.100.255" in lab.run("node2", "ip", "-o", "addr", "show", "eth0").out
-    commands = lab.run("node2", "ps", "ax", "-o", "args").out
+def test_node_has_its_own_hostname_network_processes_and_files(shared_lab: Cluster) -> None:
+    assert shared_lab.run("node2", "uname", "-n").out == "node2.xiaofei.com\n"
+    assert "192.168.100.2/24 brd 192.168.100.255" in shared_lab.run("node2", "ip", "-o", "addr", "show", "eth0").out
+    commands = shared_lab.run("node2", "ps", "ax", "-o", "args").out
     assert commands.splitlines()[1] == "sleep infinity"
     assert "hbcore" not in commands, "killing hbcored's processes by name would kill the node"
     name = f"hbtui-test-{os.getpid()}"  # does not exist on the host
     for folder in ("/etc", "/etc/ha.d", "/etc/init.d", "/var/log", "/var/lib/hbcore", "/run/hbcore", "/tmp"):
         path = f"{folder}/{name}"
-        assert lab.run("node1", "sh", "-c", f"echo 1 >{path}").code == 0
-        assert lab.run("node2", "test", "-e", path).code == 1
+        assert shared_lab.run("node1", "sh", "-c", f"echo 1 >{path}").code == 0
+        assert shared_lab.run("node2", "test", "-e", path).code == 1
         assert not Path(path).exists()
-    assert lab.run("node1", "stat", "-c", "%a", "/etc/ha.d/authkeys").out == "600\n"
-    assert lab.run("node1", PYTHON, "-c", f"import sys; sys.path[0] = {str(ROOT)!r}; import hbcore.messages").code == 0
-    assert lab.run("node1", "getent", "hosts", "node2").out.split()[0] == "192.168.100.2"
+    assert shared_lab.run("node1", "stat", "-c", "%a", "/etc/ha.d/authkeys").out == "600\n"
+    assert (
+        shared_lab.run("node1", PYTHON, "-c", f"import sys; sys.path[0] = {str(ROOT)!r}; import hbcore.messages").code
+        == 0
+    )
+    assert shared_lab.run("node1", "getent", "hosts", "node2").out.split()[0] == "192.168.100.2"
 
 
-def test_default_configuration_matches_the_tutorial(lab: Cluster) -> None:
+def test_default_configuration_matches_the_tutorial(shared_lab: Cluster) -> None:
     for name in ("ha.cf", "authkeys", "haresources"):
         expected = (ROOT / "tests/data/tutorial/1-httpd/ha.d" / name).read_bytes()
-        assert (lab.directory("node1", "config") / name).read_bytes() == expected
+        assert (shared_lab.directory("node1", "config") / name).read_bytes() == expected
 
 
-def test_control_socket_is_reachable_from_the_host(lab: Cluster) -> None:
-    path = lab.socket("node1")
+def test_control_socket_is_reachable_from_the_host(shared_lab: Cluster) -> None:
+    path = shared_lab.socket("node1")
     assert len(path) < 60
     server = (
         "import socket; s = socket.socket(socket.AF_UNIX); s.bind('/run/hbcore/hbcore.sock'); s.listen(); s.accept()"
     )
-    lab.run("node1", "sh", "-c", 'setsid "$@" &', "sh", PYTHON, "-c", server)
+    shared_lab.run("node1", "sh", "-c", 'setsid "$@" &', "sh", PYTHON, "-c", server)
 
     def connects() -> bool:
         with socket.socket(socket.AF_UNIX) as client:
@@ -211,25 +214,25 @@ def test_two_owners_are_detected_by_the_client_and_the_capture(lab: Cluster) -> 
 
 
 @pytest.mark.parametrize(("source", "target"), [("node1", "node2"), ("node2", "node1")])
-def test_heartbeat_cut_affects_only_one_direction_and_port(lab: Cluster, source: str, target: str) -> None:
-    assert count_delivered(lab, source, target, 694, "225.100.0.1") == 10
-    lab.cut_heartbeats(source, target)
-    assert count_delivered(lab, source, target, 694, "225.100.0.1") == 0
-    assert count_delivered(lab, source, target, 694) == 0
-    assert count_delivered(lab, target, source, 694, "225.100.0.1") == 10
-    assert count_delivered(lab, source, target, 695) == 10, "only heartbeats are cut"
-    lab.heal()
-    assert count_delivered(lab, source, target, 694) == 10
+def test_heartbeat_cut_affects_only_one_direction_and_port(shared_lab: Cluster, source: str, target: str) -> None:
+    assert count_delivered(shared_lab, source, target, 694, "225.100.0.1") == 10
+    shared_lab.cut_heartbeats(source, target)
+    assert count_delivered(shared_lab, source, target, 694, "225.100.0.1") == 0
+    assert count_delivered(shared_lab, source, target, 694) == 0
+    assert count_delivered(shared_lab, target, source, 694, "225.100.0.1") == 10
+    assert count_delivered(shared_lab, source, target, 695) == 10, "only heartbeats are cut"
+    shared_lab.heal()
+    assert count_delivered(shared_lab, source, target, 694) == 10
 
 
-def test_link_can_be_cut_with_or_without_carrier_loss(lab: Cluster) -> None:
+def test_link_can_be_cut_with_or_without_carrier_loss(shared_lab: Cluster) -> None:
     for silent, flag in ((False, "NO-CARRIER"), (True, "LOWER_UP")):
-        lab.cut_link("node1", silent)
-        assert lab.lab_event["nodes"]["node1"]["link"] == ("silent" if silent else "down")
-        assert flag in lab.run("node1", "ip", "link", "show", "eth0").out
-        assert not can_ping(lab, "node2", "192.168.100.1")
-        lab.heal()
-        until(lambda: can_ping(lab, "node2", "192.168.100.1"))
+        shared_lab.cut_link("node1", silent)
+        assert shared_lab.lab_event["nodes"]["node1"]["link"] == ("silent" if silent else "down")
+        assert flag in shared_lab.run("node1", "ip", "link", "show", "eth0").out
+        assert not can_ping(shared_lab, "node2", "192.168.100.1")
+        shared_lab.heal()
+        until(lambda: can_ping(shared_lab, "node2", "192.168.100.1"))
 
 
 def test_ping_node_and_foreign_host_can_be_toggled(lab: Cluster) -> None:
@@ -284,26 +287,26 @@ def test_freeze_and_kill_affect_only_the_selected_processes() -> None:
             c.kill("node1", "hbcore")
 
 
-def test_forked_child_is_not_taken_for_the_daemon(lab: Cluster) -> None:
-    before = len(lab.pids("node1", "hbcore"))
+def test_forked_child_is_not_taken_for_the_daemon(shared_lab: Cluster) -> None:
+    before = len(shared_lab.pids("node1", "hbcore"))
     script = "import os, time; os.fork(); time.sleep(60)"
-    lab.run("node1", "sh", "-c", f"python3 -c '{script}' hbcore.daemon >/dev/null 2>&1 &")
+    shared_lab.run("node1", "sh", "-c", f"python3 -c '{script}' hbcore.daemon >/dev/null 2>&1 &")
     try:
-        until(lambda: len(lab.pids("node1", "hbcore")) == before + 2)
-        assert len(lab.pids("node1", "daemon")) == 1
+        until(lambda: len(shared_lab.pids("node1", "hbcore")) == before + 2)
+        assert len(shared_lab.pids("node1", "daemon")) == 1
     finally:
-        lab.kill("node1", "daemon")
+        shared_lab.kill("node1", "daemon")
 
 
 def process_states(pids: list[int]) -> list[str]:
     return [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] for pid in pids]
 
 
-def test_httpd_script_follows_lsb_conventions(lab: Cluster) -> None:
+def test_httpd_script_follows_lsb_conventions(shared_lab: Cluster) -> None:
     script = "/etc/ha.d/resource.d/httpd"
 
     def run_script(*args: str) -> tuple[int, str]:
-        result = lab.run("node1", script, *args)
+        result = shared_lab.run("node1", script, *args)
         return result.code, result.out
 
     code, output = run_script("status")
@@ -313,7 +316,7 @@ def test_httpd_script_follows_lsb_conventions(lab: Cluster) -> None:
         assert run_script("start")[0] == 0
     code, output = run_script("status")
     assert code == 0 and "running" in output and "stopped" not in output
-    assert lab.kill("node1", "web")["pids"]
+    assert shared_lab.kill("node1", "web")["pids"]
     until(lambda: run_script("status")[0] != 0)  # the signal is delivered only when the process next runs
     code, output = run_script("status")
     assert code == 1 and "stopped" in output and "running" not in output
@@ -322,10 +325,10 @@ def test_httpd_script_follows_lsb_conventions(lab: Cluster) -> None:
     assert run_script("dance")[0] == 2
 
 
-def test_httpd_script_starts_and_stops_within_150_ms(lab: Cluster) -> None:
+def test_httpd_script_starts_and_stops_within_150_ms(shared_lab: Cluster) -> None:
     script = "/etc/ha.d/resource.d/httpd"
     timed_call = 's=$(date +%s%N); "$0" $w >/dev/null; echo $w $(($(date +%s%N) - s))'
-    lines = lab.run(
+    lines = shared_lab.run(
         "node1", "sh", "-c", f"for i in 1 2 3 4 5; do for w in start stop; do {timed_call}; done; done", script
     )
     durations_ms: dict[str, list[float]] = {"start": [], "stop": []}
@@ -351,11 +354,13 @@ def test_httpd_script_starts_and_stops_within_150_ms(lab: Cluster) -> None:
         ({"cmd": "dance"}, "lab-bad-command"),
     ],
 )
-def test_invalid_command_is_rejected_with_an_error_code(lab: Cluster, command: dict[str, Any], code: str) -> None:
+def test_invalid_command_is_rejected_with_an_error_code(
+    shared_lab: Cluster, command: dict[str, Any], code: str
+) -> None:
     with pytest.raises(LabError) as refused:
-        lab.call_lab(command.pop("cmd"), **command)
+        shared_lab.call_lab(command.pop("cmd"), **command)
     assert refused.value.code == code
-    assert lab.call_lab("state")["nodes"]["node1"]["power"] == "on"
+    assert shared_lab.call_lab("state")["nodes"]["node1"]["power"] == "on"
 
 
 def test_four_node_lab_supports_heartbeat_cuts_and_persistent_disks(tmp_path: Path) -> None:
