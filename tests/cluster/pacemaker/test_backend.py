@@ -133,7 +133,7 @@ def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
     assert website_owner(c)
 
 
-def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
+def test_restart_and_ban_take_effect(c: Cluster) -> None:
     owner, since = website_owner(c), website(c)["since"]
     time.sleep(1)  # Pacemaker counts in seconds
     assert c.hbctl("node1", "group", "restart", "website", "--yes", "--wait").code == 0
@@ -142,12 +142,6 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "ban", "website", owner, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", owner)
     assert c.hbctl("node1", "group", "unpin", "website", "--yes", "--wait").code == 0
-    assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
-    assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
-    assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
-    assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
-    assert website(c)["reasons"][0]["code"] == "pcmk-group-unmanaged"
-    assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
 
 
 def test_simulation_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
@@ -361,6 +355,8 @@ BROKEN_FENCE_AGENT = "stonith:fence_legacy::plugin=none"
 
 def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
+    preview = c.hbctl("node1", "group", "add", "192.168.100.101/24", "ocf:heartbeat:Dummy", "--dry-run")
+    assert "Pacemaker starts no resources because fencing is enabled" in preview.out, preview
     c.hbctl("node1", "group", "add", BROKEN_FENCE_AGENT, "--name", "deaf", "--yes")
     if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0

@@ -39,6 +39,9 @@ def c() -> Iterator[Cluster]:
     with Cluster(command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
         cluster.start()
         until(lambda: website_owner(cluster) and len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
+        # Each service polls the cluster after a change. hbctl runs only on node1, node2 and the first owner.
+        if website_owner(cluster) != "node3":
+            cluster.kill("node3", "hbcore")
         yield cluster
 
 
@@ -194,10 +197,6 @@ def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
     assert result.code == 0 and f"website is already running on {owner}" in result.out, result
     assert [(item["kind"], item["node"]) for item in status(c)["location_overrides"]] == [("pin", owner)]
     assert c.hbctl("node1", "group", "unpin", "website", "--yes").code == 0
-    assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
-    result = c.hbctl("node1", "group", "restart", "website", "--yes", "--wait")
-    assert result.code == 1 and "First run: hbctl group manage website" in result.err, result
-    assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
     assert "an unreachable node cannot be fenced" in c.hbctl("node1", "group", "stop", "power", "--dry-run").out
     assert "Pacemaker starts no resources" in c.hbctl("node1", "group", "delete", "power", "--dry-run").out
 
@@ -220,6 +219,7 @@ def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster)
 def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     """ansible-collections/community.general#10426: this was reported as a failure."""
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
+    assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
     result = c.hbctl("node1", "group", "add", IP, DUMMY, "--name", "later", "--yes")
     assert result.code == 0 and "The cluster is in maintenance mode" in result.out, result
     assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
@@ -227,20 +227,17 @@ def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "later", "--yes").code == 0
 
 
-def test_group_that_cannot_be_stopped_is_not_deleted(c: Cluster) -> None:
-    """Its resources would keep running, unknown to the cluster."""
+def test_unmanaged_group_is_neither_restarted_nor_deleted(c: Cluster) -> None:
+    """After a deletion, its resources would keep running, unknown to the cluster."""
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
+    website = next(group for group in status(c)["groups"] if group["name"] == "website")
+    assert website["reasons"][0]["code"] == "pcmk-group-unmanaged"
+    result = c.hbctl("node1", "group", "restart", "website", "--yes", "--wait")
+    assert result.code == 1 and "First run: hbctl group manage website" in result.err, result
     result = c.hbctl("node1", "group", "delete", "website", "--yes")
     assert result.code == 1 and "these did not: website-ip, website-httpd" in result.err, result
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
     assert list(groups(c)) == ["website"]
-
-
-def test_dry_run_warns_that_a_new_group_would_not_start(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
-    result = c.hbctl("node1", "group", "add", IP, DUMMY, "--dry-run")
-    assert "Pacemaker starts no resources because fencing is enabled" in result.out, result
-    assert c.hbctl("node1", "group", "add", "stonith:fence_lab", "--name", "power", "--yes").code == 0
 
 
 SERVICE = f"{sys.executable} -m hbcore.pacemaker --listen"
