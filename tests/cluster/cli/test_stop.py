@@ -38,7 +38,8 @@ def running_cluster(nodes: tuple[str, ...], settings: str = "", resource: str = 
             )
             script.chmod(0o755)
         c.start(*nodes)
-        until(lambda: c.hbctl("node1", "health").code in (0, 1) and owner(c, "node1") == "node1", 90)
+        # The API is asked first, because polling with hbctl takes CPU time from the starting daemons.
+        until(lambda: owner(c, "node1") == "node1" and c.hbctl("node1", "health").code in (0, 1), 90)
         until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]), 60)
         until(lambda: c.hbctl("node1", "standby", "--dry-run").code == 0, 60)
         yield c
