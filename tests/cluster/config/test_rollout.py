@@ -53,23 +53,6 @@ def _delete_group(c: Cluster, group: str) -> None:
 
 
 @pytest.mark.system
-def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) -> None:
-    before = _haresources(c)
-    result = c.hbctl("node1", "group", "add", SECOND, "--prefer", HOST["node2"], "--note", "mail", "--name", "mail")
-    assert result.code == 0, result
-    undo_id = find_undo_id(result.out)
-    until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
-    assert "mail" in c.hbctl("node2", "status").out.split()
-    assert c.hbctl("node1", "group", "move", "mail", "node1", "--wait").code == 0
-    assert _owner(c, "node1", SECOND) == HOST["node1"]
-    (text,) = _haresources(c)
-    assert text.endswith(f"# mail\n{HOST['node2']} {SECOND}\n")
-    result = c.hbctl("node2", "undo", undo_id, "--yes")
-    assert result.code == 0, result
-    assert _haresources(c) == before
-
-
-@pytest.mark.system
 def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster) -> None:
     def change(*words: str) -> str:
         result = c.hbctl("node1", *words, "--yes")

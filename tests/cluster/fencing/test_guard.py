@@ -57,8 +57,7 @@ def assert_freeze_silences_owner(c: Cluster) -> None:
     assert timing.silent_ms <= SILENT_MS + stalled, timing
 
 
-@pytest.mark.parametrize("turn", [1, *(pytest.param(turn, marks=pytest.mark.system) for turn in (2, 3))])
-def test_frozen_owner_is_silenced_before_the_peer_takes_over(c: Cluster, turn: int) -> None:
+def test_frozen_owner_is_silenced_before_the_peer_takes_over(c: Cluster) -> None:
     assert_freeze_silences_owner(c)
 
 

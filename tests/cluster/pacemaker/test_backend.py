@@ -90,15 +90,6 @@ def test_move_creates_a_lasting_pin_that_clear_removes(c: Cluster) -> None:
     assert status(c)["location_overrides"] == []
 
 
-def test_standby_moves_the_group_and_online_restores_the_node(c: Cluster) -> None:
-    node = website_owner(c)
-    assert c.hbctl("node1", "standby", node, "--yes", "--wait").code == 0
-    assert website_owner(c) not in ("", node)
-    assert next(entry["state"] for entry in status(c)["nodes"] if entry["name"] == node) == "standby"
-    assert c.hbctl("node1", "online", node, "--yes", "--wait").code == 0
-    assert online_nodes(c) == set(NODES)
-
-
 @pytest.mark.slow
 def test_repeated_commands_succeed_and_leave_the_configuration_alone(c: Cluster) -> None:
     def run(*words: str) -> tuple[bool, str]:

@@ -76,13 +76,6 @@ def running_demo(count: int) -> Iterator[tuple[Tmux, dict[str, int]]]:
     until(lambda: not running_pids(processes), WAIT_S)
 
 
-@pytest.mark.system
-def test_web_site_is_added() -> None:
-    with running_demo(2) as (tmux, nodes):
-        group_form.add_group(tmux, "web", ADDED)
-        wait_served(nodes, ADDED, 80, "lighttpd")
-
-
 @pytest.mark.slow
 def test_web_site_is_added_and_deleted() -> None:
     with running_demo(3) as (tmux, nodes):
