@@ -67,7 +67,9 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("nodes", "settings"), [(THREE[:2], ""), (THREE, "witness: [node3]\n")], ids=["two", "witness"]
+    ("nodes", "settings"),
+    [(THREE[:2], ""), pytest.param(THREE, "witness: [node3]\n", marks=pytest.mark.slow)],
+    ids=["two", "witness"],
 )
 def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, ...], settings: str) -> None:
     with running_cluster(nodes, settings) as c:

@@ -18,7 +18,7 @@ from tests.support.cluster.queries import net_outage_ms, until
 
 TOLERANCE_S = 1.0
 RESOLUTION_S = 0.1  # of a displayed downtime; a service answers just before its start script returns
-QUICK_FAULTS = ("power-loss", "crashed-service")
+QUICK_FAULTS = ("power-loss",)
 CASES = [pytest.param(name, marks=pytest.mark.system if name in QUICK_FAULTS else pytest.mark.slow) for name in FAULTS]
 
 

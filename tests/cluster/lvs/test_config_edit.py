@@ -88,6 +88,7 @@ def test_manual_edit_applies_only_once_it_is_committed(pair: Cluster) -> None:
     assert pair.hbctl("node1", "undo", find_undo_id(applied.out), "--yes").code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.needs("tmux")
 def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
     wait_states(pair, "up", "up")

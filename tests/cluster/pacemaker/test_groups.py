@@ -86,6 +86,7 @@ def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     assert "inet 192.168.100.101" not in addresses and "inet 192.168.100.102" not in addresses
 
 
+@pytest.mark.slow
 def test_resources_and_constraints_are_edited_and_repeating_changes_nothing(c: Cluster) -> None:
     def change(*args: str) -> None:
         for expected in (True, False):
@@ -146,6 +147,7 @@ def test_apply_keeps_unrelated_changes_and_rejects_conflicting_ones(c: Cluster) 
     assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
 
 
+@pytest.mark.slow
 def test_dropping_a_resource_restarts_only_what_the_review_lists(c: Cluster) -> None:
     assert (
         c.hbctl(

@@ -25,6 +25,7 @@ def confirm_off(tmux: Tmux, node: str) -> None:
     tmux.confirm()
 
 
+@pytest.mark.slow
 def test_replacement_node_appears_in_the_tui_and_takes_over() -> None:
     with Cluster(nodes=NODES) as c:
         write_config(c, NODES[:2])
