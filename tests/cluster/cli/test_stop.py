@@ -38,7 +38,8 @@ def running_cluster(nodes: tuple[str, ...], settings: str = "", resource: str = 
             )
             script.chmod(0o755)
         c.start(*nodes)
-        until(lambda: c.hbctl("node1", "health").code in (0, 1) and owner(c, "node1") == "node1", 90)
+        # The API is asked first, because polling with hbctl takes CPU time from the starting daemons.
+        until(lambda: owner(c, "node1") == "node1" and c.hbctl("node1", "health").code in (0, 1), 90)
         until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]), 60)
         until(lambda: c.hbctl("node1", "standby", "--dry-run").code == 0, 60)
         yield c
@@ -66,7 +67,9 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("nodes", "settings"), [(THREE[:2], ""), (THREE, "witness: [node3]\n")], ids=["two", "witness"]
+    ("nodes", "settings"),
+    [(THREE[:2], ""), pytest.param(THREE, "witness: [node3]\n", marks=pytest.mark.slow)],
+    ids=["two", "witness"],
 )
 def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, ...], settings: str) -> None:
     with running_cluster(nodes, settings) as c:
