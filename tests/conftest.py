@@ -23,6 +23,8 @@ from tests.support.exclusive import MachineLock
 
 IS_ROOT = os.geteuid() == 0
 
+gc.set_threshold(100_000)  # at the default, garbage collection takes up to a quarter of a TUI or simulator test
+
 # xdist passes the terminal size on to its workers, but the TUIs under test have their own sizes.
 for variable in ("COLUMNS", "LINES"):
     os.environ.pop(variable, None)
