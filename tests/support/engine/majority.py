@@ -12,6 +12,7 @@ from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster
 
 DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
@@ -20,10 +21,17 @@ DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 class MajoritySim:
     """A simulated cluster whose nodes have booted and settled. Nodes are numbered from 1.
 
-    `prepare` is called before the nodes boot.
+    `prepare` is called before the nodes boot. Without it, the boot is simulated once per configuration.
     """
 
-    def __init__(self, config: ClusterConfig, prepare: Callable[[MajoritySim], object] = lambda _: None) -> None:
+    def __init__(self, config: ClusterConfig, prepare: Callable[[MajoritySim], object] | None = None) -> None:
+        self.checker: MajorityChecker
+        self.world: SimWorld
+        if prepare is None:
+            booted = _boot_cluster(config)
+            self.checker = booted.checker
+            self.world = booted.world
+            return
         self.checker = MajorityChecker()
         self.world = SimWorld(config, self.checker)
         prepare(self)
@@ -57,6 +65,11 @@ class MajoritySim:
             for b in a.peers
             if (a.index in indexes) != (b.index in indexes)
         }
+
+
+@cached_state
+def _boot_cluster(config: ClusterConfig) -> MajoritySim:
+    return MajoritySim(config, prepare=lambda _: None)
 
 
 def database_config(

@@ -8,11 +8,13 @@ from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import GroupDef, Resource
+from tests.support.engine.state_cache import cached_state
 from tests.support.engine.two_nodes import NAMES, TwoNodeSim, two_node_config
 
 A, B = NAMES
 
 
+@cached_state
 def two_groups(preferred: str = B) -> TwoNodeSim:
     """Return a running pair with two groups.
 
@@ -156,6 +158,7 @@ def parse_command(text: str) -> Command:
     return Command(CommandVerb(verb), node, scope=scope)
 
 
+@cached_state
 def sim_in_state(state: str) -> TwoNodeSim:
     sim = two_groups()
     STATES[state](sim)

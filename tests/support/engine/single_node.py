@@ -53,6 +53,7 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from tests.support.engine.log_events import assert_valid_event
+from tests.support.engine.state_cache import cached_state
 from tests.support.engine.two_nodes import NAMES, PING, VIP, two_node_config
 
 START_NS = 1000 * SECOND
@@ -258,6 +259,7 @@ class SingleNode:
         return ProbeFinished(probe.probe, started_ns, self.now, tuple(replies), self.neighbor_answers)
 
 
+@cached_state
 def owner_node(
     exclusive: bool = False,
     index: int = 0,
@@ -282,6 +284,7 @@ def stopped_owner() -> SingleNode:
     return node
 
 
+@cached_state
 def non_owner_node(exclusive: bool = False, index: int = 1) -> SingleNode:
     """Return a node whose peer runs the group at epoch 4."""
     node = SingleNode(exclusive, index=index)

@@ -30,6 +30,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
 from tests.support.engine.log_events import assert_valid_event
+from tests.support.engine.state_cache import cached_state
 
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
@@ -286,12 +287,18 @@ class TwoNodeSim:
 
 def boot_both(sim: TwoNodeSim | None = None) -> TwoNodeSim:
     """Boot both nodes, and return the simulation once the service has settled on node1."""
-    sim = sim or TwoNodeSim()
+    if sim is None:
+        return _boot_default_pair()
     sim.boot(0)
     sim.boot(1)
     sim.until(lambda: sim.vip_owners() == (0,), 5)
     sim.run(2)
     return sim
+
+
+@cached_state
+def _boot_default_pair() -> TwoNodeSim:
+    return boot_both(TwoNodeSim())
 
 
 def web_group(sim: TwoNodeSim, number: int) -> Group:

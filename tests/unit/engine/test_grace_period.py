@@ -199,11 +199,11 @@ def test_stop_longer_than_the_allowance_is_reported() -> None:
 def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     power_off_ms: int, power_on_ms: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(daemon, "POWER_OFF_DELAY_NS", power_off_ms * MS)
-    monkeypatch.setattr(daemon, "POWER_ON_DELAY_NS", power_on_ms * MS)
     config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
     sim = MajoritySim(replace(config, timing=timing))
+    monkeypatch.setattr(daemon, "POWER_OFF_DELAY_NS", power_off_ms * MS)
+    monkeypatch.setattr(daemon, "POWER_ON_DELAY_NS", power_on_ms * MS)
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)
     sim.partition(1)

@@ -26,6 +26,7 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 IPS = {"ip": "192.168.100.100", "alias": "192.168.100.101", "ip2": "192.168.100.102"}
@@ -111,6 +112,11 @@ class Cluster(MajorityChecker):
         return machine.kernel.is_answering(self.world.group_of[ip], ip, machine.now)
 
 
+@cached_state
+def boot_cluster(base: ClusterConfig, layout: str) -> Cluster:
+    return Cluster(base, layout)
+
+
 def build_resource(word: str, policy: ResourcePolicy) -> Resource:
     name, *args = word.split(":")
     if name in IPS:
@@ -152,7 +158,7 @@ def base(request: pytest.FixtureRequest) -> ClusterConfig:
     ],
 )
 def test_edit_restarts_exactly_what_it_affects(base: ClusterConfig, before: str, after: str, expected: str) -> None:
-    cluster = Cluster(base, before)
+    cluster = boot_cluster(base, before)
     restarts = {step.subject for step in cluster.forecast(after) if step.kind == "move"}
     cluster.commit(after)
     assert cluster.run(6) == expected
@@ -164,13 +170,13 @@ def test_edit_restarts_exactly_what_it_affects(base: ClusterConfig, before: str,
 
 
 def test_two_groups_exchange_resources(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip fs | ip2 db")
+    cluster = boot_cluster(base, "ip fs | ip2 db")
     cluster.commit("ip db | ip2 fs")
     assert sorted(cluster.run(4).split()) == ["+db", "+fs@2", "-db@2", "-fs"]
 
 
 def test_policy_applies_without_a_restart(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.commit("ip db", policy=replace(POLICY, monitor_ns=0))
     cluster.first.kernel.services.clear()
     assert cluster.run(4) == ""
@@ -180,7 +186,7 @@ def test_policy_applies_without_a_restart(base: ClusterConfig) -> None:
 
 @pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
 def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, after: str) -> None:
-    cluster = Cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old")
     cluster.first.kill_hbcored()
     cluster.commit(after)
     cluster.first.config = cluster.config
@@ -202,7 +208,7 @@ def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, aft
 def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_definition(
     base: ClusterConfig, before: str, after: str
 ) -> None:
-    cluster = Cluster(base, before)
+    cluster = boot_cluster(base, before)
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.isolate(cluster.first)
     cluster.commit(after, without=cluster.first)
@@ -214,7 +220,7 @@ def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_defi
 
 
 def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.commit("ip db web", without=cluster.second)
     assert cluster.run(1) == ""
     cluster.first.kill_daemon()
@@ -226,7 +232,7 @@ def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig
 
 
 def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip | ip2 db:old")
+    cluster = boot_cluster(base, "ip | ip2 db:old")
     cluster.second.load_config(cluster.build("ip | ip2 db:new"))
     cluster.first.run_command("group-move", "node2", "ip")
     cluster.run(3)
@@ -240,7 +246,7 @@ def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> 
 
 
 def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old")
     cluster.second.power_off()
     cluster.run(5)
     for layout in ("ip db:new", "ip2 db:old", "ip db:old web"):
@@ -256,7 +262,7 @@ def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfi
 
 @pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
 def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterConfig, after: str) -> None:
-    cluster = Cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old")
     assert cluster.first.run_command("maintenance-on") == ""
     cluster.run(2)
     with pytest.raises(CommandRefusedError, match="group-in-maintenance"):
@@ -270,7 +276,7 @@ def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterCo
 
 @pytest.mark.parametrize("address", ["ip", "ip2"])
 def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig, address: str) -> None:
-    cluster = Cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.first.can_boot = False
     cluster.commit(f"{address} db:new")
@@ -279,7 +285,7 @@ def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConf
 
 @pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
 def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, after: str) -> None:
-    cluster = Cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old")
     cluster.commit(after, without=cluster.second)
     assert cluster.run(4) == ""
     cluster.first.kernel.services.clear()
@@ -289,7 +295,7 @@ def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, aft
 
 
 def test_standby_that_cannot_probe_a_new_service_is_fenced_before_it_starts(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.second.kernel.services.add(("ip", "fs"))
     cluster.second.agents["ip", "fs"] = AgentBehavior(failing=frozenset({"stop", "status"}))
     cluster.second.can_boot = False
@@ -298,7 +304,7 @@ def test_standby_that_cannot_probe_a_new_service_is_fenced_before_it_starts(base
 
 
 def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.second.kill_hbcored()
     cluster.run(10)
     cluster.commit("ip alias db MailTo")
@@ -307,7 +313,7 @@ def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterCon
 
 
 def test_watchdog_does_not_account_for_a_group_that_was_not_exclusive(base: ClusterConfig) -> None:
-    cluster = Cluster(replace(base, fencing=(), watchdog="/dev/watchdog", majority=True), "ip db ~ | ip2 fs")
+    cluster = boot_cluster(replace(base, fencing=(), watchdog="/dev/watchdog", majority=True), "ip db ~ | ip2 fs")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.isolate(cluster.first)
     cluster.commit("ip db | ip2 fs", without=cluster.first)
@@ -315,7 +321,7 @@ def test_watchdog_does_not_account_for_a_group_that_was_not_exclusive(base: Clus
 
 
 def test_shutdown_during_a_change_hands_over_the_new_group(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=SECOND)
     cluster.commit("ip2 db")
     cluster.run(0.5)
@@ -324,7 +330,7 @@ def test_shutdown_during_a_change_hands_over_the_new_group(base: ClusterConfig) 
 
 
 def test_mistyped_parameter_can_be_reverted(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.second.agents["ip", "web"] = AgentBehavior(failing=frozenset({"stop", "status"}))
     cluster.commit("ip db web:typo")
     cluster.run(2)
@@ -335,7 +341,7 @@ def test_mistyped_parameter_can_be_reverted(base: ClusterConfig) -> None:
 
 
 def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip fs")
+    cluster = boot_cluster(base, "ip fs")
     for machine in cluster.world.machines:
         machine.agents["ip", "db"] = AgentBehavior(failing=frozenset({"start"}))
     cluster.commit("ip fs db")
@@ -349,7 +355,7 @@ def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
 
 @pytest.mark.parametrize("layout", ["ip2 db", "ip db:new ~", "ip | ip2 db"])
 def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) -> None:
-    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(3))), "ip db")
+    cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(3))), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.commit(layout)
     cluster.run(15)
@@ -357,7 +363,7 @@ def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) 
 
 
 def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_it() -> None:
-    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db")
+    cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.commit("ip2 db")
     cluster.run(1)
@@ -368,7 +374,7 @@ def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_i
 
 @pytest.mark.parametrize("group", ["ip", "ip2"])
 def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(group: str) -> None:
-    cluster = Cluster(with_ping_node(build_cluster(2)), "ip db")
+    cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.commit("ip2 db")
     cluster.run(12)
@@ -380,7 +386,7 @@ def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(grou
 
 @pytest.mark.parametrize(("group", "closes_first"), [("ip", False), ("ip2", True)])
 def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_first: bool) -> None:
-    cluster = Cluster(with_ping_node(build_cluster(2)), "ip db")
+    cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
     behavior = AgentBehavior(failing=frozenset({"stop"}), status_ns=SECOND // 2, closes_first=closes_first)
     cluster.first.agents["ip", "db"] = behavior
     cluster.commit("ip2 db")
@@ -393,7 +399,7 @@ def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_fi
 
 
 def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_group() -> None:
-    cluster = Cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db | web")
+    cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db | web")
     cluster.first.agents["web", "web"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=3 * SECOND)
     cluster.commit("ip db")
@@ -404,7 +410,7 @@ def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_g
 
 
 def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip db")
+    cluster = boot_cluster(base, "ip db")
     cluster.second.kill_hbcored()
     cluster.run(10)
     cluster.commit("ip db ~")
@@ -414,7 +420,7 @@ def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_guard", [True, False])
 def test_moved_address_waits_while_its_silent_owner_may_answer(base: ClusterConfig, has_guard: bool) -> None:
-    cluster = Cluster(base, "ip alias | ip2")
+    cluster = boot_cluster(base, "ip alias | ip2")
     if not has_guard:
         cluster.first.kernel.supports_guard = False
         cluster.first.kernel.flush_ruleset()
@@ -429,7 +435,7 @@ def test_moved_address_waits_while_its_silent_owner_may_answer(base: ClusterConf
 
 
 def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: ClusterConfig) -> None:
-    cluster = Cluster(base, "ip alias web | ip2")
+    cluster = boot_cluster(base, "ip alias web | ip2")
     cluster.first.agents["ip", "web"] = AgentBehavior(stop_ns=2 * SECOND)
     cluster.commit("ip web | ip2 alias")
     assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
@@ -447,7 +453,7 @@ def cut_heartbeats(cluster: Cluster, first: SimMachine, second: SimMachine) -> N
 
 
 def test_free_address_starts_although_only_the_witness_hears_the_other_server() -> None:
-    cluster = Cluster(build_vm_cluster(3, witnesses=1), "ip web | ip2")
+    cluster = boot_cluster(build_vm_cluster(3, witnesses=1), "ip web | ip2")
     cut_heartbeats(cluster, cluster.first, cluster.second)
     cluster.commit("ip alias web:new | ip2 MailTo")
     cluster.run(3)
@@ -455,7 +461,7 @@ def test_free_address_starts_although_only_the_witness_hears_the_other_server() 
 
 
 def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
-    cluster = Cluster(build_vm_cluster(3), "ip | ip2 alias")
+    cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")
     third = cluster.world.machines[2]
     cut_heartbeats(cluster, cluster.first, third)
     cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
@@ -468,7 +474,7 @@ def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
 
 @pytest.mark.parametrize("is_reported", [True, False])
 def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_later(is_reported: bool) -> None:
-    cluster = Cluster(build_vm_cluster(3), "ip | ip2 alias")
+    cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")
     third = cluster.world.machines[2]
     if not is_reported:
         cut_heartbeats(cluster, cluster.first, third)
@@ -487,7 +493,7 @@ def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_l
 
 @pytest.mark.parametrize("crash", [SimMachine.kill_daemon, SimMachine.kill_pulse])
 def test_address_waits_while_an_outdated_peer_probes_its_groups(crash: Callable[[SimMachine], None]) -> None:
-    cluster = Cluster(build_vm_cluster(2), "ip | ip2 alias web")
+    cluster = boot_cluster(build_vm_cluster(2), "ip | ip2 alias web")
     cluster.commit("ip alias | ip2 web", without=cluster.second)
     cluster.run(1)
     crash(cluster.second)
@@ -496,7 +502,7 @@ def test_address_waits_while_an_outdated_peer_probes_its_groups(crash: Callable[
 
 
 def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
-    cluster = Cluster(build_vm_cluster(2), "ip db")
+    cluster = boot_cluster(build_vm_cluster(2), "ip db")
     cluster.second.power_off()
     cluster.run(5)
     cluster.commit("ip alias db", without=cluster.second)
@@ -505,7 +511,7 @@ def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_c
 
 
 def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
-    cluster = Cluster(build_vm_cluster(2), "ip alias | ip2 web")
+    cluster = boot_cluster(build_vm_cluster(2), "ip alias | ip2 web")
     cut_heartbeats(cluster, cluster.first, cluster.second)
     cluster.commit("ip | ip2 web alias", without=cluster.first)
     cluster.run(1)
@@ -516,7 +522,7 @@ def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
 
 @pytest.mark.parametrize("is_silent", [True, False])
 def test_restart_waits_while_an_outdated_peer_has_the_new_address(is_silent: bool) -> None:
-    cluster = Cluster(build_vm_cluster(2), "ip web | ip2 alias")
+    cluster = boot_cluster(build_vm_cluster(2), "ip web | ip2 alias")
     if is_silent:
         cut_heartbeats(cluster, cluster.first, cluster.second)
     cluster.commit("ip alias web:new | ip2", without=cluster.second)
@@ -527,7 +533,7 @@ def test_restart_waits_while_an_outdated_peer_has_the_new_address(is_silent: boo
 
 
 def test_restart_with_a_free_address_does_not_wait_for_a_lost_peer() -> None:
-    cluster = Cluster(build_vm_cluster(2), "ip web")
+    cluster = boot_cluster(build_vm_cluster(2), "ip web")
     cluster.second.power_off()
     cluster.run(5)
     cluster.commit("ip alias web:new", without=cluster.second)
@@ -568,7 +574,7 @@ def test_only_a_restart_resets_the_uptime(base: ClusterConfig, was_reloaded: boo
 
 
 def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
-    cluster = Cluster(with_fence_devices(replace(build_cluster(3), timing=PROFILES["vm"])), "ip db ~")
+    cluster = boot_cluster(with_fence_devices(replace(build_cluster(3), timing=PROFILES["vm"])), "ip db ~")
     cluster.first.kill_pulse()
     cluster.run(1)
     cluster.commit("ip db")
@@ -578,7 +584,7 @@ def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
 
 
 def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> None:
-    cluster = Cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip fs db | ip2")
+    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip fs db | ip2")
     cluster.first.agents["ip", "fs"] = AgentBehavior(stop_ns=SECOND)
     cluster.commit("ip2")
     assert cluster.run(0.3) == "-db -fs"

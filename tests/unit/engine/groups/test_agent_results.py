@@ -22,6 +22,7 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.majority import database_config
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 GROUP = "mysqld0"
@@ -102,6 +103,11 @@ def config(request: pytest.FixtureRequest) -> ClusterConfig:
     return with_policy(with_fence_devices(with_ping_node(replace(base, timing=PROFILES["vm"]))))
 
 
+@cached_state
+def boot_cluster(config: ClusterConfig) -> Cluster:
+    return Cluster(config).boot()
+
+
 def with_resources(config: ClusterConfig, *resources: Resource) -> ClusterConfig:
     return replace(config, groups=(replace(config.groups[0], resources=resources),))
 
@@ -134,7 +140,7 @@ def restart_hbcored(machine: SimMachine) -> None:
 def test_failed_stop_ends_in_fencing_whatever_the_status_says(
     config: ClusterConfig, agent: AgentBehavior, crashes: bool
 ) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = agent
     c.run(0.5, "group-move", "node2")
     if crashes:
@@ -213,7 +219,7 @@ def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig,
 @pytest.mark.system
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_owner_whose_new_daemon_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig, is_restored: bool) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(is_missing=True)
     c.first.kill_daemon()
     c.run(50)
@@ -260,21 +266,21 @@ def test_node_that_never_had_the_software_is_not_fenced(config: ClusterConfig, s
 
 
 def test_owner_whose_software_is_removed_is_fenced(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(lacks_software=True)
     c.run(30)
     assert (c.fenced, c.hosts) == (1, ["node2"])
 
 
 def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (POLICY.monitor_ns, 0)
     c.run(4, "group-move", "node2")
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (0, POLICY.monitor_ns)
 
 
 def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
     c.first.kernel.services.remove(DB)
     c.run(3)
@@ -282,7 +288,7 @@ def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) 
 
 
 def test_services_that_die_together_restart_in_place(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True, status_ns=60 * MS)
     c.first.kill_services()
     c.run(3)
@@ -290,7 +296,7 @@ def test_services_that_die_together_restart_in_place(config: ClusterConfig) -> N
 
 
 def test_restart_in_place_survives_a_crash_after_the_failed_stop(config: ClusterConfig) -> None:
-    c = Cluster(replace(config, fencing=())).boot()
+    c = boot_cluster(replace(config, fencing=()))
     c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
     c.first.agents[DISK] = AgentBehavior(start_ns=3 * SECOND)
     c.first.kill_services()
@@ -303,7 +309,7 @@ def test_restart_in_place_survives_a_crash_after_the_failed_stop(config: Cluster
 
 @pytest.mark.parametrize("crashes_later", [False, True])
 def test_service_that_neither_runs_nor_stops_causes_no_fence_loop(config: ClusterConfig, crashes_later: bool) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     for machine in c.world.machines:
         if crashes_later:
             machine.agents[DB] = AgentBehavior(lifetime_ns=2 * SECOND, hanging=STOP)
@@ -321,7 +327,7 @@ def test_service_that_neither_runs_nor_stops_causes_no_fence_loop(config: Cluste
 
 
 def test_failed_group_recovers_after_a_crash_while_the_peer_is_away(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.request_shutdown()
     c.run(3)
     c.first.agents[DB] = AgentBehavior(failing=frozenset({"start"}))
@@ -335,7 +341,7 @@ def test_failed_group_recovers_after_a_crash_while_the_peer_is_away(config: Clus
 
 
 def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DISK] = AgentBehavior(status_ns=300 * MS)
     c.first.kill_services()
     c.run(3)
@@ -343,7 +349,7 @@ def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(conf
 
 
 def test_shutdown_does_not_wait_for_an_inconclusive_probe(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.REMOTE_UNRESPONSIVE)
     c.first.kill_daemon()
     c.first.request_shutdown()
@@ -352,7 +358,7 @@ def test_shutdown_does_not_wait_for_an_inconclusive_probe(config: ClusterConfig)
 
 
 def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: ClusterConfig) -> None:
-    c = Cluster(replace(config, fencing=())).boot()
+    c = boot_cluster(replace(config, fencing=()))
     c.first.agents[DB] = AgentBehavior(hanging=STOP)
     c.first.kernel.services.remove(DB)
     c.run(3)
@@ -448,7 +454,7 @@ def test_two_groups_with_broken_agents_cause_no_reset_loop(monkeypatch: pytest.M
 
 
 def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
     restart_hbcored(c.second)
     c.run(10)
@@ -464,7 +470,7 @@ def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config
 
 
 def test_standby_with_a_broken_agent_fences_nobody_and_recovers_with_it(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
     c.second.kill_daemon()
     c.run(10)
@@ -500,7 +506,7 @@ def test_agent_that_is_broken_on_most_nodes_causes_no_fencing(config: ClusterCon
 
 @pytest.mark.parametrize("lifetime_ns", [1, 300 * MS])
 def test_group_leaves_a_node_on_which_its_service_dies_at_once(config: ClusterConfig, lifetime_ns: int) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(lifetime_ns=lifetime_ns)
     c.run(12, "group-move", "node2")
     assert "node2 start db" in c.operations and c.hosts in (["node1"], ["node3"])
@@ -516,7 +522,7 @@ def test_third_node_is_tried_before_one_whose_start_has_failed() -> None:
 
 
 def test_service_that_detaches_slowly_is_starting_until_its_status_says_running(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.STOPPED)
     c.run(2, "group-move", "node2")
     assert c.hosts == ["node2"] and "health-group" in c.problems(c.first)
@@ -595,7 +601,7 @@ def test_added_resource_starts_in_order_once_the_standbys_have_probed_it(config:
 
 
 def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.run(2, "maintenance-on")
     c.first.kernel.services.remove(DISK)
     c.run(4, "maintenance-off")
@@ -624,7 +630,7 @@ def test_copy_started_since_the_last_probe_is_stopped_before_a_takeover(
 
 
 def test_service_whose_status_has_become_unclear_is_stopped_before_a_takeover(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.UNCLEAR)
     c.second.kernel.services.add(DB)
     c.run(3, "group-move", "node2")
@@ -640,7 +646,7 @@ def test_missing_address_or_notifier_restarts_nothing(config: ClusterConfig) -> 
 
 
 def test_resource_is_stopped_by_its_record_after_a_crash_and_an_edit(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     for machine in c.world.machines:
         machine.config = with_resources(config, *config.groups[0].resources[:2])
         restart_hbcored(machine)
@@ -653,7 +659,7 @@ def test_resource_is_stopped_by_its_record_after_a_crash_and_an_edit(config: Clu
 
 @pytest.mark.parametrize("owner_probes", [False, True])
 def test_copy_on_the_preferred_node_does_not_outrank_the_owner(config: ClusterConfig, owner_probes: bool) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.request_shutdown()
     c.run(5)
     c.first.start_hbcored()
@@ -690,7 +696,7 @@ def test_missing_agent_does_not_block_the_other_nodes_after_another_probe_has_fa
 
 
 def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
     c.second.kill_daemon()
     c.run(1)
@@ -700,7 +706,7 @@ def test_stray_copy_is_stopped_although_another_script_is_missing(config: Cluste
 
 
 def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(failing=STATUS | STOP)
     c.second.agents[DB] = AgentBehavior(has_stale_pid_file=True)
     restart_hbcored(c.second)
@@ -711,7 +717,7 @@ def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config:
 
 
 def test_stray_copy_that_a_broken_agent_keeps_from_stopping_ends_in_fencing(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(failing=STATUS)
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
     restart_hbcored(c.second)
@@ -723,7 +729,7 @@ def test_stray_copy_that_a_broken_agent_keeps_from_stopping_ends_in_fencing(conf
 
 
 def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.second.kernel.services |= {DISK, DB}
     c.run(60)
     assert c.operations == ["node2 stop db", "node2 stop disk"]
@@ -734,7 +740,7 @@ def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: Clust
 
 @pytest.mark.parametrize("status", [OperationOutcome.RUNNING, OperationOutcome.FAILED])
 def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfig, status: OperationOutcome) -> None:
-    c = Cluster(config).boot()
+    c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(fixed_status=status, status_ns=100 * MS)
     c.run(8, "group-move", "node2")
     assert c.operations.count("node1 stop db") == 1

@@ -14,6 +14,7 @@ from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind, Cluste
 from hbcore.model.events import CheckChanged
 from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import MajoritySim, boot, cold_start
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import build_cluster, with_constraint
 from tests.support.sim.health_observer import status_of
 
@@ -31,6 +32,7 @@ def configure(topology: Topology, **settings: Any) -> ClusterConfig:
     return replace(config, groups=(replace(config.groups[0], **{"checks": (CHECK,), **settings}),))
 
 
+@cached_state
 def start(topology: Topology, *failing: int, **settings: Any) -> MajoritySim:
     return MajoritySim(configure(topology, **settings), lambda sim: fail_only(sim, *failing))
 
