@@ -13,6 +13,8 @@ from tests.support.engine.majority import DB, PROXY, MajoritySim, database_confi
 from tests.support.sim.configs import with_hooks
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
+# For the hooks of node1 and node2 alone, it makes no difference whether the third voter is a server.
+both_modes = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1)])
 GROUP = "mysqld0"
 
 
@@ -56,7 +58,7 @@ def test_cold_start_move_and_shutdown(nodes: int, witnesses: int) -> None:
     assert (take_hooks(sim), sim.node(2).clean_exit) == (["active", "stop"], True)
 
 
-@every_topology
+@both_modes
 def test_restarts_and_adoption_run_no_hook(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     command(sim, "group-restart", seconds=0.5)
@@ -81,7 +83,7 @@ def test_hooks_that_a_reload_adds_wait_for_the_next_transition() -> None:
     assert take_hooks(sim) == ["standby", "active"]
 
 
-@every_topology
+@both_modes
 def test_hook_that_a_daemon_crash_interrupts_runs_again(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     sim.node(2).hook_duration_ns = 2 * SECOND
@@ -91,7 +93,7 @@ def test_hook_that_a_daemon_crash_interrupts_runs_again(nodes: int, witnesses: i
     assert (take_hooks(sim), sim.checker.counts["hooks-interrupted"]) == (["standby", "active"], 1)
 
 
-@every_topology
+@both_modes
 def test_active_hook_is_killed_or_dropped_once_the_group_has_left(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     for machine in sim.world.machines:
@@ -163,7 +165,7 @@ def test_reload_that_removes_a_failed_hook_ends_its_warning() -> None:
     assert failed == [(HookEvent.ACTIVE,), ()]
 
 
-@every_topology
+@both_modes
 def test_maintenance_runs_no_hook(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     command(sim, "maintenance-on", seconds=1)

@@ -66,8 +66,16 @@ def forecast(sim: MajoritySim, proposed: ProposedGroups) -> list[Step]:
     return [(step.kind, step.subject, step.node, step.to) for step in steps]
 
 
-@pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize(
+    ("case", "nodes", "witnesses"),
+    [
+        *((case, 2, 0) for case in CASES),
+        *((case, 3, 1) for case in CASES),
+        # A third server matters only if a group has a choice of destinations.
+        ("follower", 3, 0),
+        ("never_with", 3, 0),
+    ],
+)
 def test_cluster_does_what_the_forecast_says(case: str, nodes: int, witnesses: int) -> None:
     sim = start_cluster(nodes, witnesses)
     edit, expected = CASES[case]

@@ -11,12 +11,16 @@ from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
 from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.engine.majority import PROXY, MajoritySim, database_config, nodes_running
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import build_cluster
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
+# A witness votes and stores pins like a server. It matters only if the group needs another place to run.
+both_modes = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 0)])
 GROUP, HOUR_S = "httpd0", 3600
 
 
+@cached_state
 def move_to_node2(nodes: int, witnesses: int, *, failback: bool = True, duration_s: int = 0) -> MajoritySim:
     sim = MajoritySim(replace(build_cluster(nodes, witnesses=witnesses), auto_failback=failback))
     assert sim.node(1).run_command("group-move", "node2", GROUP, duration_s=duration_s) == ""
@@ -29,7 +33,7 @@ def pinned_nodes(sim: MajoritySim) -> set[str]:
     return {machine.engine.state.pinned_node(GROUP) for machine in sim.world.machines if machine.engine is not None}
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize(("duration_s", "owner"), [(0, "node2"), (2 * HOUR_S, "node1")])
 def test_move_ends_by_itself_only_with_a_duration(nodes: int, witnesses: int, duration_s: int, owner: str) -> None:
     sim = move_to_node2(nodes, witnesses, duration_s=duration_s)
@@ -85,7 +89,7 @@ def test_move_is_canceled_if_its_target_enters_standby_first(nodes: int, witness
     assert nodes_running(sim) == [location] != ["node2"]
 
 
-@every_topology
+@both_modes
 def test_stopped_group_starts_on_its_pinned_node(nodes: int, witnesses: int) -> None:
     sim = move_to_node2(nodes, witnesses, failback=False)
     for verb in ("group-stop", "group-start"):
@@ -129,6 +133,7 @@ def test_failed_move_restores_the_earlier_pin(nodes: int, witnesses: int) -> Non
     )
 
 
+@cached_state
 def displace_from_node2(nodes: int, witnesses: int) -> MajoritySim:
     """Return a cluster without failback whose group is pinned to node2, but runs on node1."""
     sim = move_to_node2(nodes, witnesses, failback=False)
@@ -151,7 +156,7 @@ def test_canceled_move_to_the_pinned_node_fails_and_is_not_resumed(nodes: int, w
     assert (sim.owners(), pinned_nodes(sim)) == (owners, {"node2"})
 
 
-@every_topology
+@both_modes
 def test_renamed_group_inherits_its_pin_as_a_preference(nodes: int, witnesses: int) -> None:
     sim = displace_from_node2(nodes, witnesses)
     daemon = sim.node(1).daemon
