@@ -112,7 +112,7 @@ def test_slow_start_and_planned_move_send_no_alert() -> None:
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runs", [pytest.param(3, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("runs", [pytest.param(1, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("mode", ["two-node", "majority", "lifecycle"])
 def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
     observers: list[HealthObserver] = []

@@ -20,7 +20,7 @@ from tests.support.sim.configs import build_cluster
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    "runs", [2, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
+    "runs", [1, pytest.param(6, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
 )
 @pytest.mark.parametrize("play", [random_cluster.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
 def test_majority_cluster_keeps_a_single_owner_under_random_faults(

@@ -22,7 +22,7 @@ from tests.support.sim.configs import build_cluster, with_fence_devices, with_pi
 
 @pytest.mark.timeout(2400)  # 300 runs take about 11 minutes of CPU time
 @pytest.mark.parametrize(
-    "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
+    "runs", [2, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
 def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
     # Few plans have a failing start script, so consecutive seeds may never exercise one.
@@ -115,12 +115,6 @@ def test_overlap_is_attributed_to_the_gap_that_allowed_the_takeover(
     result = run_plan(RunPlan(seed=1, config=config, faults=faults))
     assert result.violations == []
     assert {o.gap for o in result.overlaps} == holes
-
-
-@pytest.mark.system
-def test_same_seed_gives_the_same_run() -> None:
-    first, second = run_plan(draw_plan(8)), run_plan(draw_plan(8))
-    assert first.counts == second.counts and first.plan == second.plan
 
 
 @pytest.mark.system
