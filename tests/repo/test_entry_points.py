@@ -43,7 +43,10 @@ ENTRY_POINTS = {
 
 def started_modules(path: Path) -> Iterator[str]:
     """Yield the first argument of each call of `hbcore.python_argv` or `hbcore.low_priority_argv` in a source file."""
-    nodes = list(ast.walk(ast.parse(path.read_text("utf-8"))))
+    source = path.read_text("utf-8")
+    if "python_argv" not in source and "low_priority_argv" not in source:
+        return  # parsing is the slow part
+    nodes = list(ast.walk(ast.parse(source)))
     imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module == "hbcore"]
     launchers = {
         name.asname or name.name
@@ -117,13 +120,20 @@ def test_wheel_and_distribution_packages_install_the_same_working_commands() -> 
     run_python([f"from {module} import main" for _, module in PROGRAMS.values()])
 
 
+def may_embed_imports(source: str) -> bool:
+    """True if an import follows the first quote after the module's docstring. Other files need not be parsed."""
+    code = re.sub(r'\A""".*?"""', "", source, count=1, flags=re.DOTALL)
+    return " import " in re.split("[\"']", code, maxsplit=1)[-1]
+
+
 def test_imports_in_embedded_scripts_resolve() -> None:
     """Tests pass scripts to `python -c`. A stale import there would otherwise fail only in a slower tier."""
     statement = re.compile(rf"^ *(from (?:{'|'.join(PACKAGES)}|tests)[\w.]* import \w+(?:, \w+)*)", re.MULTILINE)
     imports = {
         line
         for path in (ROOT / "tests").rglob("*.py")
-        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        if may_embed_imports(source := path.read_text("utf-8"))
+        for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
         for line in statement.findall(node.value)
     }

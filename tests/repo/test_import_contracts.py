@@ -156,6 +156,7 @@ def test_only_one_module_imports_paramiko() -> None:
 @pytest.mark.parametrize("package", ["hbtui", "screens"])
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     trace = probe(package, *SETUP_SCREENS)
+    assert package == "screens" or "screens" not in trace.roots(), "hbtui must load no screen"
     core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
     assert {name.split(".")[1] for name in core_modules} <= {
         "api",
@@ -177,10 +178,6 @@ def test_setup_screens_load_nothing_that_needs_linux() -> None:
     trace = probe("screens.setup")
     assert "hbcore.admin.provision.facade" in trace.loaded and "pyroute2" not in trace.roots()
     assert not [name for name in trace.loaded if name.startswith(("hbcore.daemon", "hbcore.admin.handlers."))]
-
-
-def test_hbtui_loads_no_screen() -> None:
-    assert "screens" not in probe("hbtui").roots()
 
 
 @pytest.mark.parametrize(

@@ -45,11 +45,15 @@ def literal_codes() -> set[str]:
     """Return the literal first argument of every call to a function in CALLS."""
     codes, unused = set(), set(CALLS)
     for path in PACKAGE.rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+        source = path.read_text(encoding="utf-8")
+        if not any(f"{name}(" in source for name in CALLS):
+            continue  # parsing is the slow part
+        for node in ast.walk(ast.parse(source)):
             if not isinstance(node, ast.Call) or not node.args:
                 continue
             name = getattr(node.func, "attr", getattr(node.func, "id", ""))
-            name = "log.add" if ast.unparse(node.func).endswith(".log.add") else name
+            if name == "add" and ast.unparse(node.func).endswith(".log.add"):
+                name = "log.add"
             first = node.args[0]
             if name in CALLS and isinstance(first, ast.Constant) and isinstance(first.value, str):
                 codes.add(first.value)

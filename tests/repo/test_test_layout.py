@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from pathlib import Path
 
 from tests.support.paths import ROOT
@@ -14,8 +15,11 @@ GUEST_RUNNER = TESTS / "tools/kernel61/suite.py"  # runs test functions in a gue
 
 def imported_test_modules(path: Path) -> set[str]:
     """Return the test modules, or names from them, that a file imports."""
+    source = path.read_text()
+    if not re.search(r"(?<!def )\btest_", source):
+        return set()  # parsing is the slow part
     names: set[str] = set()
-    for node in ast.walk(ast.parse(path.read_text())):
+    for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
             names |= {alias.name for alias in node.names}
         elif isinstance(node, ast.ImportFrom) and (node.level or (node.module or "").startswith("tests")):
