@@ -15,6 +15,7 @@ from tests.support.tui.snapshots.recorder import DIRECTORY, Tour, format_file, i
 from tests.support.tui.snapshots.scenes import TOURS
 
 FIRST_TIER = ("healthy-80x24", "minority-80x24", "first-run-80x24")  # between them, they have every screen
+SLOW_TIER = ("degraded-120x36", "partitioned-120x36", "resyncing-80x24", "resyncing-120x36")
 STATES = ("healthy", "degraded", "partitioned")
 
 
@@ -33,7 +34,7 @@ def iter_subclasses(base: type) -> Iterator[type]:
 def select_marks(tour: Tour) -> list[pytest.MarkDecorator]:
     if tour.path.stem in FIRST_TIER:
         return []
-    return [pytest.mark.slow if tour.name == "resyncing" else pytest.mark.system]
+    return [pytest.mark.slow if tour.path.stem in SLOW_TIER else pytest.mark.system]
 
 
 @pytest.mark.parametrize("tour", [pytest.param(tour, id=tour.path.stem, marks=select_marks(tour)) for tour in TOURS])

@@ -8,11 +8,17 @@ from tests.support.engine.plan_states import STATES, plan_all_commands, running_
 from tests.support.engine.two_nodes import NAMES
 
 FIRST_TIER = ("at home", "node1 off", "heartbeats cut")
+# These mirror or combine other states.
+SLOW_TIER = ("node2 in standby", "job moved to node1", "web moved to node2, node1 in standby", "web stopped on node2")
 
 
-@pytest.mark.parametrize(
-    "state", [pytest.param(s, marks=() if s in FIRST_TIER else pytest.mark.system) for s in STATES]
-)
+def select_marks(state: str) -> list[pytest.MarkDecorator]:
+    if state in FIRST_TIER:
+        return []
+    return [pytest.mark.slow if state in SLOW_TIER else pytest.mark.system]
+
+
+@pytest.mark.parametrize("state", [pytest.param(state, marks=select_marks(state)) for state in STATES])
 def test_executed_command_has_the_planned_result(state: str) -> None:
     """Each distinct plan is executed once. Only a silent peer may leave a command pending."""
     node_index = 1 if state.endswith("off") else 0
