@@ -18,10 +18,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import constraints, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState, definition_differs
-from hbcore.model.heartbeat import (
-    Connectivity,
-    NodeMode,
-)
+from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
 
 
 def find_blocker(state: EngineState, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
@@ -107,12 +104,17 @@ def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node has stopped the group for a shutdown, and the peer is about to promote its replicas.
 
     DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for that promotion therefore
-    spares the peer from having to fence a node that is being rebooted.
+    spares the peer from having to fence a node that is being rebooted. The wait lasts until the peer has started the
+    group, because it may revert a promotion if DRBD disconnects before it has read the result.
     """
     if not group.replicas or state.is_witness or now_ns - group.lifecycle.since_ns >= replication.HANDOVER_WAIT_NS:
         return False
-    awaited = any(replica.state.connected and not replica.state.peer_primary for replica in group.replicas)
-    return awaited and not find_blocker(state, replication.find_peer(state, group).name, group, now_ns)
+    peer = replication.find_peer(state, group)
+    report = peer.group_report(group.wire_id)
+    if report is not None and report.state is GroupRunState.STARTED:
+        return False
+    is_connected = any(replica.state.connected for replica in group.replicas)
+    return is_connected and not find_blocker(state, peer.name, group, now_ns)
 
 
 def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -34,7 +34,7 @@ OUTDATE_RETRY_NS = SECOND
 CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
 MANUAL_PROMOTION_WAIT_NS = 8 * SECOND  # how long `drbdadm primary` in maintenance waits for the peer, per attempt
 BOOT_WAIT_NS = 30 * SECOND  # how long after DRBD a booting node may take to start hbcored
-HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer's promotion
+HANDOVER_WAIT_NS = 20 * SECOND  # how long a shutdown waits for the peer to start the group
 
 INACTIVE_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.UNKNOWN})
 _RESULTS = {

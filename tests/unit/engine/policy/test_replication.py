@@ -469,11 +469,14 @@ def test_takeover_without_a_fence_device_waits_for_a_confirmation(witness: bool)
 
 
 @with_and_without_witness
-def test_shutdown_waits_until_the_peer_is_primary(witness: bool) -> None:
+def test_shutdown_waits_until_the_peer_has_started_the_group(witness: bool) -> None:
+    """The peer may revert a promotion if DRBD has disconnected by the time that it reads the result."""
     sim = ReplicatedSim(replicated_config(witness=witness))
+    for service in sim.volume.users:
+        sim.node(2).agents[service] = AgentBehavior(start_ns=2 * SECOND)
     sim.node(1).request_shutdown()
     sim.until(lambda: sim.node(1).clean_exit, 10)
-    assert sim.drbd(2).primary
+    assert sim.writers() == [2]
 
 
 def test_shutdown_hands_over_to_a_peer_whose_own_release_was_never_accepted() -> None:
