@@ -110,7 +110,7 @@ def test_killed_hbcored_raises_peer_alarm_and_adopts_resources_on_restart(c: Clu
         alarm = until(lambda: alarms(c, "node2").get("why-vip-answers"))
         assert f"still answers for {VIP}" in alarm
         assert "alarm-lost-node" in alarms(c, "node2")
-        time.sleep(2)
+        time.sleep(1)  # two more deadtimes; hbcored needs the rest of the address's 5 s to start
         assert_nothing_lost(c.report(killed))
         assert "why-vip-answers" in placement_reasons(c, "node2")
 

@@ -89,6 +89,7 @@ class Lab:
     def wait_initial_state(self) -> None:
         """Wait until node1 runs the group, and nothing but the setup itself would prevent a failover."""
         self.cluster.wait_in_sync(TIMEOUT_S)
+        self.client.wait_for_writes("node1", MOVE_TIMEOUT_S)  # this may include a failback
         self.wait_serving("node1")
         expected = set() if self.is_protected else {"why-replica-unconfirmed"}
         expected |= set() if self.cluster.setup.fencing else {"why-replica-peer-unfenced"}
