@@ -170,7 +170,7 @@ class RealHbcored(RealSubject):
         case = self.case
         names = [f"test:{resource}" for resource in self.resources]
         policy = {"monitor_interval": 1, "settle": 1, "restarts": case.restarts, "on_fail": case.on_fail}
-        policy |= dict.fromkeys(("start", "stop", "status"), TIMEOUT_S)
+        policy |= dict.fromkeys(("start_timeout", "stop_timeout", "monitor_timeout"), TIMEOUT_S)
         group = {"exclusive": case.exclusive, "failback": "manual", "resources": dict.fromkeys(self.resources, policy)}
         settings = {
             "schema": 1,
@@ -185,6 +185,7 @@ class RealHbcored(RealSubject):
             write_file(config / "hbcore.yaml", json.dumps(settings))
             write_file(config / "authkeys", AUTHKEYS)
         self.lab.start()
+        until(lambda: self.lab.status("node1"))  # a rejected configuration must not look like a different decision
 
     def set_standby(self, node: str) -> None:
         other = next(name for name in self.case.nodes if name != node)
