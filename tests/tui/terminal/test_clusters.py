@@ -32,7 +32,7 @@ def test_cluster_list_shows_health_and_can_add_switch_and_delete(
         tmux.hides("is not running")  # the feed follows the new target
         tmux.select("mail")
         tmux.press_until("Enter", lambda screen: "SUMMARY" not in screen)
-        tmux.press("0")
+        tmux.press_until("0", lambda screen: "SUMMARY" in screen)
         tmux.shows("* mail", "  shop")
         tmux.select("shop")
         tmux.press("Delete")
