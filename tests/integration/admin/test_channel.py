@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -136,6 +138,8 @@ def test_keepalived_files_are_imported_over_ssh_with_their_includes(place: SshNo
             channel.query(ReadKeepalivedFiles(path=str(place.dir / "absent")))
     assert len(copies) == 2 and "example1" in text and b"example1" not in b"".join(copies.values())
     arguments = ["config", "import", "keepalived", f"lb1=node1:{main}", "--peer", "lb2", "--json"]
-    report = json.loads(run_module("hbcore.cli.hbctl", [*arguments, "--output", str(place.dir / "new")]).stdout)
+    # Not `run_module`: paramiko's threads are still closing the channel, and a fork would inherit their locks.
+    command = [sys.executable, "-m", "hbcore.cli.hbctl", *arguments, "--output", str(place.dir / "new")]
+    report = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)
     assert report["groups"][0]["addresses"] == ["198.18.0.2/24", "198.18.0.3/24"]
     assert {problem["file"] for problem in report["problems"]} >= {f"lb1:{place.dir}/web.vrrp"}
