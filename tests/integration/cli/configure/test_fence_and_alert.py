@@ -31,7 +31,7 @@ SECRET = "pass::word=of secrecy"
 YAML = "schema: 1\n# kept\ntiming: {grace: 5}\n"
 AGENT = """#!/bin/sh
 input=$(cat)
-echo "$input" >> "$0.log"
+[ "$input" = action=metadata ] || echo "$input" >> "$0.log"
 case $input in
 action=metadata) echo '<resource-agent name="fence_pdu"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"/><parameter name="ipaddr" required="1" deprecated="1"/>
