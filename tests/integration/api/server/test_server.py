@@ -331,8 +331,9 @@ async def test_client_cannot_block_the_server_with_a_lingering_socket(
                 pytest.skip("this kernel has no out-of-band data on Unix sockets")
         if is_accepted:
             async with asyncio.timeout(linger_s / 2):
-                while await asyncio.get_running_loop().sock_recv(client, 4096):  # until it is disconnected
-                    pass
+                with contextlib.suppress(ConnectionResetError):  # the server closes its socket with unread data
+                    while await asyncio.get_running_loop().sock_recv(client, 4096):  # until it is disconnected
+                        pass
         await api_server.close()
     assert time.monotonic() - started < linger_s / 2
 
