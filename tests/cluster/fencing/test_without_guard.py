@@ -102,6 +102,7 @@ def test_killed_pulse_is_replaced_without_failover(c: Cluster) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # on a busy host, the address expires before hbcored has started
 def test_killed_hbcored_raises_peer_alarm_and_adopts_resources_on_restart(c: Cluster) -> None:
     service_pids = web_pids(c)
     with assert_no_split_brain(c):
