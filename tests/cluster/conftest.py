@@ -47,7 +47,7 @@ def lab() -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def shared_lab() -> Iterator[Cluster]:
-    """Like `lab`, but one for the whole module, for tests that leave nothing behind that affects the others."""
+    """A module-scoped variant of `lab`. Tests that use it must not affect each other."""
     with Cluster(command=()) as cluster:
         cluster.start()
         yield cluster
