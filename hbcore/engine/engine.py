@@ -163,7 +163,7 @@ class Engine:
             membership,
             former_macs=stored.own_macs,
             version=version,
-            servers=stored.servers,
+            servers=stored.servers or config.nodes,  # without a state file, any witness may have been a server
             exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )

@@ -600,7 +600,7 @@ def _require_no_lost_stop(draft: Changeset) -> None:
 
 
 def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:
-    """Refuse to turn a lost server into a witness. Only the others' state files would tell that it may run groups."""
+    """Refuse to turn a lost server into a witness. It may still run groups, so the others would wait for it."""
     for node in rollout.down_nodes:
         if node in old_config.resource_nodes and node in new_config.witnesses and node not in rollout.confirmed_down:
             raise ControlError("node-remove-unfenced", node=node)

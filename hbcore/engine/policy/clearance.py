@@ -80,12 +80,16 @@ def forget_former_resources(state: EngineState) -> None:
     """Forget which resources used to be exclusive, once every node has applied the whole configuration."""
     if any(group.is_reconciling for group in state.groups.values()):
         return
-    reports = [peer.report for peer in state.peers.values()]
-    own = (state.config.version, state.config_sync.digest)
-    if any((report.config_version, report.config_digest) != own for report in reports):
-        return
-    if all(group.digest != NOT_APPLIED for report in reports for group in report.groups):
+    if all(_has_applied_config(state, peer) for peer in state.peers.values()):
         state.former_exclusive_keys = ()
+
+
+def _has_applied_config(state: EngineState, peer: PeerView) -> bool:
+    """True if the peer has this node's configuration, and has applied it to every group."""
+    report = peer.report
+    if report.config_version != state.config.version or report.config_digest != state.config_sync.digest:
+        return False
+    return all(group.digest != NOT_APPLIED for group in report.groups)
 
 
 def note_servers(state: EngineState) -> None:
@@ -105,9 +109,7 @@ def _has_become_witness(state: EngineState, peer: PeerView, now_ns: int) -> bool
     report = peer.report
     if peer.state(now_ns) not in REACHABLE_STATES or report.mode is NodeMode.JOINING:
         return False
-    if (report.config_version, report.config_digest) != (state.config.version, state.config_sync.digest):
-        return False
-    return all(group.state is GroupRunState.STOPPED and group.digest != NOT_APPLIED for group in report.groups)
+    return _has_applied_config(state, peer) and all(group.state is GroupRunState.STOPPED for group in report.groups)
 
 
 def update(state: EngineState, group: Group, now_ns: int) -> None:

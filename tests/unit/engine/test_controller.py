@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
-from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord
+from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
@@ -208,8 +208,8 @@ def make_first_node_a_witness(config: ClusterConfig, group: GroupDef) -> Cluster
     return replace(config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
 
 
-@pytest.mark.parametrize("reboots", [False, True])
-def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: bool) -> None:
+@pytest.mark.parametrize(("reboots", "loses_state"), [(False, False), (True, False), (True, True)])
+def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: bool, loses_state: bool) -> None:
     config = database_config()
     sim = MajoritySim(config)
     sim.partition(1)
@@ -218,6 +218,8 @@ def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: b
     if reboots:
         for number in (2, 3):
             sim.node(number).power_off()
+            if loses_state:
+                sim.node(number).kernel.stored = StoredState()
             sim.node(number).boot()
     run_exclusively(sim, PAST_INITDEAD_S)
     assert nodes_running(sim) == ["node1"]
