@@ -380,7 +380,7 @@ class ResourceRunner:
         result = await self._execute_script(agent, request)
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
         unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
-        if unit and self._find_own_unit(agent, request) and await self._get_systemd().is_active(unit, timeout_s):
+        if unit and not resource.args and await self._get_systemd().is_active(unit, timeout_s):
             # Stock init scripts succeed without doing anything if the unit is masked or one of their files is missing.
             return await self._get_systemd().run(unit, "stop", timeout_s, is_exclusive=request.is_exclusive), result
         if unit and (survivors := await self._get_systemd().find_survivors(unit, timeout_s)):

@@ -287,7 +287,7 @@ class SystemdDriver:
             return  # start it anyway, although systemd may then restart it, or stop it before hbcored
         try:
             await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
-        except DBusError:  # likewise if systemd refuses, as it does when /run is nearly full
+        except DBusError:  # systemd refuses when /run is nearly full; the unit starts without the drop-in
             path.unlink(missing_ok=True)  # so that the next monitor tries again
 
     # -- D-Bus ---------------------------------------------------------------------------------------------------------

@@ -163,7 +163,7 @@ class Engine:
             membership,
             former_macs=stored.own_macs,
             version=version,
-            servers=stored.servers or config.nodes,  # without a state file, any witness may have been a server
+            servers=stored.servers or tuple(peers),  # without a stored list, any witness may have been a server
             exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )
@@ -209,6 +209,7 @@ class Engine:
             stored_group = stored_groups.get(name) or StoredGroup(name, cleared_ids=() if has_history else None)
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
+        clearance.note_servers(state, stored.config_version)
         reconcile.configure_groups(state, now_ns)
 
     def load_config(self, config: ClusterConfig, now_ns: int) -> None:
@@ -219,6 +220,7 @@ class Engine:
         previous = self.state.config
         self.state.config = config
         self.state.config_sync.digest = config.digest()
+        clearance.note_servers(self.state, previous.version.number)
         reconcile.configure_groups(self.state, now_ns)
         fencing.on_config_loaded(self.state, previous, now_ns)
         self._reset_caches()
@@ -288,9 +290,9 @@ class Engine:
             if vote := votes.get(group.wire_id):
                 # Backdated, because the vote predates every event of this engine.
                 group.election.vote_for(state.config.name_of(vote - 1), now_ns - 1)
-            # A server that was reconfigured as a witness may still run the groups that it held.
             was_owner = group.ownership.assigned or group.election.vote == state.node_name
-            if state.is_witness and not was_owner and group.written_record is None and not group.frozen:
+            may_run_here = was_owner or group.written_record is not None or group.frozen
+            if state.is_witness and not may_run_here:  # it may have been a server until now
                 group.lifecycle.skip_probe()
             if not resumed and group.exclusive:  # ownership ends with hbcored: the node may have been fenced since
                 group.ownership.lose(group.ownership.epoch)
@@ -688,7 +690,7 @@ class Engine:
             or group.lifecycle.busy
             or group.ownership.release_after_seq
             or group.is_owner
-            or eligibility.is_promotion_pending(state, group, now_ns)
+            or eligibility.is_peer_starting(state, group, now_ns)
             for group in groups
         ):
             return

@@ -38,7 +38,6 @@ def create_group(state: EngineState, definition: GroupDef) -> Group:
 
 def configure_groups(state: EngineState, now_ns: int) -> None:
     """Update `state.groups` from `state.config`. The groups that it no longer has come last, and are marked."""
-    clearance.note_servers(state)
     previous = dict(state.groups)
     state.groups.clear()
     for definition in state.config.groups:

@@ -186,7 +186,7 @@ class EngineState:
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
         servers: The nodes that may be running resources. A server that was made a witness remains among them until
-            it has stopped its groups. Without a stored state, that is assumed of every witness.
+            it has stopped its groups. So does a witness that may have been a server without this node knowing.
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
@@ -800,6 +800,7 @@ class EngineState:
             self.known_timers,
             self.unverified_replicas,
             self.servers,
+            self.config.version.number,
         )
 
 

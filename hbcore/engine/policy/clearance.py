@@ -92,20 +92,25 @@ def _has_applied_config(state: EngineState, peer: PeerView) -> bool:
     return all(group.digest != NOT_APPLIED for group in report.groups)
 
 
-def note_servers(state: EngineState) -> None:
-    """After a change of the configuration, update `state.servers`. A peer that has become a witness stays in it."""
-    former = state.peers.keys() & state.servers
-    state.servers = tuple(sorted(former.union(state.config.resource_nodes)))
+def note_servers(state: EngineState, previous_version: int) -> None:
+    """After a change of the configuration, update `state.servers`. A node that has become a witness stays in it."""
+    servers = {*state.servers, *state.config.resource_nodes}
+    if state.config.version.number > previous_version + 1:  # a witness may have been a server in between
+        servers.update(state.peers)
+    state.servers = tuple(sorted(servers.intersection(state.config.nodes)))
 
 
 def forget_former_servers(state: EngineState, now_ns: int) -> None:
     """Remove the witnesses that have stopped their groups from `state.servers`."""
     for witness in state.config.witnesses:
-        if witness in state.servers and _has_become_witness(state, state.peers[witness], now_ns):
+        if witness in state.servers and _has_become_witness(state, witness, now_ns):
             state.servers = tuple(name for name in state.servers if name != witness)
 
 
-def _has_become_witness(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+def _has_become_witness(state: EngineState, node: str, now_ns: int) -> bool:
+    if node == state.node_name:
+        return all(group.lifecycle.run_state is GroupRunState.STOPPED for group in state.groups.values())
+    peer = state.peers[node]
     report = peer.report
     if peer.state(now_ns) not in REACHABLE_STATES or report.mode is NodeMode.JOINING:
         return False

@@ -100,10 +100,10 @@ def find_replica_obstacle(state: EngineState, group: Group, now_ns: int) -> tupl
     return next(((Blocker.PEER_REPLICA_NOT_IN_SYNC, node) for node in blocked), None)
 
 
-def is_promotion_pending(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node has stopped the group for a shutdown, and the peer is about to promote its replicas.
+def is_peer_starting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node has stopped the group for a shutdown, and the peer is about to start it on its replicas.
 
-    DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for that promotion therefore
+    DRBD marks a replica as outdated if it is taken down while its peer is primary. Waiting for the promotion therefore
     spares the peer from having to fence a node that is being rebooted. The wait lasts until the peer has started the
     group, because it may revert a promotion if DRBD disconnects before it has read the result.
     """

@@ -162,7 +162,7 @@ def _update_frozen(
         group.maintenance_version = override.version
         if override.ending:
             lifecycle.forget_states()
-    if state.is_witness and override.owner != state.node_name:  # it may have been a server until now
+    if state.node_name not in (*state.servers, override.owner):
         lifecycle.skip_probe()
     may_end = override.ending and not state.membership.leaving and not find_exit_obstacle(state, group, now_ns)[0]
     instances = find_instances(state, group, now_ns) if may_end else []
@@ -219,7 +219,7 @@ def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
     """Return to normal operation, beginning with the same probe as at startup."""
     _reset_history(state, group, now_ns)
     group.lifecycle.probe_again(now_ns)
-    if state.is_witness:
+    if state.node_name not in state.servers:
         group.lifecycle.skip_probe()
 
 

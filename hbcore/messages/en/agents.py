@@ -93,7 +93,8 @@ MESSAGES: dict[str, str] = {
     "checker-hangs": "it stopped responding",
     "unit-state": "{unit} is {state}",
     "unit-hangs": "{unit}: process {pids} hangs in the kernel, so the state is unknown",
-    "unit-ignored-stop": "{unit} still has processes after its stop, and {path} reports that it is running",
+    "unit-ignored-stop": "{unit} still has processes after its stop, and {path} reports that it is running. "
+    "Repair that script, or set KillMode=mixed for the unit",
     "unit-survives": "{unit} has failed, but its process {pids} is still running",
     "unit-timeout": "{unit}: {operation} timed out after {seconds} s, so the state is unknown. To raise the timeout: "
     "`hbctl resource set {resource} --group {group} --{action}-timeout DURATION`",

@@ -202,8 +202,8 @@ MESSAGES: dict[str, str] = {
     "the warnings of `hbctl fence list`",
     "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
     "not, then run `hbctl group cleanup {group}` on {node}",
-    "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
-    "`hbctl node fence NODE` if that node is down",
+    "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there. If "
+    "that node is down, run `hbctl node fence NODE`, or `hbctl fence confirm NODE` if you are sure that it is off",
     "why-resource-held": "waiting until {holder} has stopped its old resources on {node}",
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
     "if that node is down",

@@ -230,6 +230,22 @@ def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: b
     assert nodes_running(sim) == ["node2"]
 
 
+def test_node_that_missed_the_time_of_a_witness_as_a_server_waits_for_it() -> None:
+    config = database_config()
+    sim = MajoritySim(make_first_node_a_witness(config, config.groups[0]))
+    sim.node(3).power_off()
+    reload(sim, config, 1, 2)
+    run_exclusively(sim, 3)
+    command(sim, 1, "group-move", "node1")
+    sim.partition(1)
+    run_exclusively(sim, 2)
+    reload(sim, make_first_node_a_witness(config, other_group(config)), 2)
+    sim.node(3).config = sim.node(2).config
+    sim.node(3).boot()
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert nodes_running(sim) == ["node1"]
+
+
 def restart_with(sim: MajoritySim, number: int, config: ClusterConfig) -> None:
     machine = sim.node(number)
     machine.kill_hbcored()
@@ -249,10 +265,15 @@ def test_new_witness_remembers_its_failed_stop_across_restarts() -> None:
     assert nodes_running(sim) == ["node1"]
 
 
-def test_owner_that_became_a_witness_during_maintenance_reports_its_service() -> None:
+@pytest.mark.parametrize("is_moved_by_hand", [False, True])
+def test_server_that_became_a_witness_during_maintenance_reports_its_service(is_moved_by_hand: bool) -> None:
     config = replace(database_config(), version=ConfigVersion(2))
     sim = MajoritySim(database_config())
+    if is_moved_by_hand:
+        command(sim, 1, "group-move", "node2")
     command(sim, 1, "maintenance-on")
+    sim.node(2).kernel.services.discard(DB)
+    sim.node(1).kernel.services.add(DB)
     for number in (1, 2, 3):
         restart_with(sim, number, make_first_node_a_witness(config, config.groups[0]))
     command(sim, 2, "maintenance-off")
