@@ -242,7 +242,7 @@ class Diagnosis(NamedTuple):
     doctor_finding: str
 
 
-def main(keyword: str = "") -> None:
+def main(keyword: str = "") -> int:
     rows = []
     with tempfile.TemporaryDirectory() as directory:
         config = Path(directory) / "ha.d"
@@ -258,6 +258,7 @@ def main(keyword: str = "") -> None:
                 print(*rows[-1][1:], format_cause_sources(rows[-1]), sep="\n    ", end="\n\n", flush=True)
     if not keyword:
         PAGE.write_text("\n".join(render_page(rows)) + "\n")
+    return 1 if "NEITHER" in map(format_cause_sources, rows) else 0
 
 
 def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
@@ -390,4 +391,4 @@ def render_page(rows: list[Diagnosis]) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:2])
+    sys.exit(main(*sys.argv[1:2]))
