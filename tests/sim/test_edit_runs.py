@@ -14,10 +14,9 @@ from tests.sim.scenarios.edit_scenario import EditScenario, run_seed
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 
 
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runs", [pytest.param(3, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)])
-def test_edits_are_safe_and_the_cluster_converges(runs: int) -> None:
-    assert {seed: result.violations[0] for seed in range(runs) if (result := run_seed(seed)).violations} == {}
+@pytest.mark.system
+def test_edits_are_safe_and_the_cluster_converges() -> None:
+    assert {seed: result.violations[0] for seed in range(3) if (result := run_seed(seed)).violations} == {}
 
 
 def test_diverged_peer_does_not_release_a_group_that_awaits_a_reload() -> None:

@@ -10,11 +10,10 @@ import pytest
 from tests.sim.scenarios import lifecycle_scenario
 
 
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runs", [pytest.param(2, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)])
-def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
+@pytest.mark.system
+def test_database_never_runs_twice_and_the_cluster_converges() -> None:
     violations = {
-        seed: result.violations[0] for seed in range(runs) if (result := lifecycle_scenario.run_seed(seed)).violations
+        seed: result.violations[0] for seed in range(2) if (result := lifecycle_scenario.run_seed(seed)).violations
     }
     assert violations == {}
 

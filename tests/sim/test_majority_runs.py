@@ -2,26 +2,21 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND
 from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.majority_scenario import FAULT_WEIGHTS, MajorityRunResult, draw_majority_plan
+from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan
 from hbcore.sim.shrink import first_violation, shrink_plan
 from tests.sim.scenarios import membership_scenario, random_cluster
 from tests.support.sim.configs import build_cluster
 
 
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize(
-    "runs", [1, pytest.param(6, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("runs", [1, pytest.param(6, marks=pytest.mark.system)])
 @pytest.mark.parametrize("play", [random_cluster.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
 def test_majority_cluster_keeps_a_single_owner_under_random_faults(
     play: Callable[[int], MajorityRunResult], runs: int
@@ -32,19 +27,11 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
     """
     counts = Counter[str]()
     violations = list[str]()
-    with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 100 else 1) as pool:
-        for result in pool.map(play, range(runs), chunksize=4):
-            counts += result.counts
-            violations += [
-                f"seed {result.seed}, {result.nodes} nodes: {violation}" for violation in result.violations[:1]
-            ]
+    for result in map(play, range(runs)):
+        counts += result.counts
+        violations += [f"seed {result.seed}, {result.nodes} nodes: {violation}" for violation in result.violations[:1]]
     assert violations == []
     assert play is random_cluster.run_seed or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
-    fault_names = list(FAULT_WEIGHTS)
-    fault_names += ["switch"] if play is random_cluster.run_seed else []
-    assert runs < 100 or all(
-        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in fault_names
-    ), counts
 
 
 @pytest.mark.slow

@@ -36,10 +36,8 @@ def is_written_to(world: SimWorld) -> bool:
     return world.now - world.volumes["r0"].written_ns < SECOND
 
 
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 200), marks=pytest.mark.slow)], ids=["few", "many"])
-def test_no_write_is_lost_and_the_cluster_recovers(seeds: range) -> None:
-    results = map(replication_scenario.run_seed, seeds)
+def test_no_write_is_lost_and_the_cluster_recovers() -> None:
+    results = map(replication_scenario.run_seed, range(2))
     assert {result.seed: result.violations[0] for result in results if result.violations} == {}
 
 

@@ -160,6 +160,10 @@ def main() -> int:
                 totals.add(future.result())
             totals.save()
             print(f"{totals.runs} of {options.runs} runs", *totals.violations, sep="\n  ", flush=True)
+    missing = [kind for kind in (*majority_scenario.FAULT_WEIGHTS, "switch") if f"fault {kind}" not in totals.counts]
+    if missing and totals.runs >= RUNS:
+        print(f"faults that were never injected: {', '.join(missing)}")
+        return 1
     return 1 if totals.violations else 0
 
 
