@@ -210,8 +210,10 @@ def test_owner_that_misses_the_rollback_returns_without_acting(clusters: ReusedC
 
 def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
     with clusters.expect_no_change() as c:
-        # Without its tools, the volume is down whether or not this machine has DRBD.
-        c.run_everywhere("rm -f /usr/sbin/drbd* /sbin/drbd*; echo node2 drbddisk::r0 >>/etc/ha.d/haresources")
+        hosts = "on node1 { address 192.0.2.1:7788; } on node2 { address 192.0.2.2:7788; }"
+        resource = f"resource r0 {{ device minor 0; disk /dev/missing; meta-disk internal; {hosts} }}"
+        c.run_everywhere(f"echo '{resource}' >/etc/drbd.conf")
+        c.run_everywhere("echo node2 drbddisk::r0 >>/etc/ha.d/haresources")
         c.nodes[0].run("hbctl config apply --yes --no-wait")
         before = [describe_setup(node) for node in c.nodes]
         assert "export-drbd" in json.dumps(c.admin.run_json(*MIGRATE, code=1))
@@ -229,7 +231,9 @@ def test_interruption_after_retire_is_reported_and_its_rollback_restores_the_ali
         c.node2.run("systemctl stop hbcored && hbctl system install compat --yes && systemctl start hbcored")
         c.wait_healthy()
         kill_at(c, "prepare")
-        assert "CRITICAL - The migration to Pacemaker is incomplete" in c.node1.run("hbctl health", check=False)
+        health = c.node1.run("hbctl health --json", check=False)
+        assert json.loads(health)["state"] == "critical"
+        assert "alarm-migration" in health
         c.admin.run(*MIGRATE, "--rollback")
         assert c.node2.run("systemctl is-active heartbeat") == "active\n"
         assert not c.node1.path(ALIAS).is_symlink()

@@ -56,11 +56,13 @@ class MulticastLink:
         self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
 
     def send(self, datagrams: Iterable[bytes], rate: float) -> Iterator[bytes]:
-        """Send the datagrams evenly at `rate` per second, and yield each one after it is sent."""
-        started = time.monotonic()
+        """Send the datagrams evenly, at most `rate` per second, and yield each one after it is sent."""
+        burst = max(1, int(rate * BURST_S))
+        due_s = 0.0
         for sent, data in enumerate(datagrams):
-            if sent % max(1, int(rate * BURST_S)) == 0:
-                time.sleep(max(0.0, started + sent / rate - time.monotonic()))
+            if sent % burst == 0:
+                time.sleep(max(0.0, due_s - time.monotonic()))
+                due_s = time.monotonic() + burst / rate  # catching up after a stall would trigger the flood filter
             self.socket.sendto(data, self._destination)
             yield data
 
