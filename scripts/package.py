@@ -100,6 +100,7 @@ def build_package(kind: str, version: str) -> Path:
     root = build_dir / "root"
     site_packages = root / INSTALL_DIR / f"lib/python{PYTHON_VERSIONS[0]}/site-packages"
     shutil.copytree(prepare_libraries(), site_packages)
+    print(f"Building the {kind} package ...", file=sys.stderr)
     for name in SOURCE_PACKAGES:
         shutil.copytree(SOURCE_ROOT / name, site_packages / name, ignore=shutil.ignore_patterns("__pycache__"))
     for python in PYTHON_VERSIONS[1:]:
@@ -166,7 +167,10 @@ def prepare_libraries() -> Path:
 
 def fetch_wheels(directory: Path, python: str, pins: Mapping[str, str]) -> Path:
     """Install the pinned wheels for a Python version below `directory`, verifying their hashes, and return the path."""
-    lock, target, machine = directory / "lock", directory / python, platform.machine()
+    print(f"Fetching the libraries for Python {python} ...", file=sys.stderr)
+    lock = directory / "lock"
+    target = directory / python
+    machine = platform.machine()
     lock.write_text("".join(pins.values()))
     pip = [sys.executable, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
     platforms = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
