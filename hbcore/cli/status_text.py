@@ -119,8 +119,13 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
 def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colorizer) -> Iterator[str]:
     """Yield an incident's title, followed by its impact, its next action with the command, and its details."""
     state = colorize(incident.state, format_message(f"show-incident-{incident.state}"))
-    age = "" if incident.since is None else f" ({format_duration(max(0.0, status.at - incident.since))})"
-    yield f"{state}: {incident.title.text}{age}"
+    title = incident.title.text
+    if incident.since is not None:
+        age = format_duration(max(0.0, status.at - incident.since))
+        if incident.state == "ok":  # a bare duration would read as the downtime
+            age = format_message("tui-ago", age=age)
+        title += f" ({age})"
+    yield f"{state}: {title}"
     if (ack := find_joint_acknowledgment(incident.alarms, [status])) is not None:
         yield f"  {format_acknowledgment(ack)}"
     if incident.further_impact is not None:

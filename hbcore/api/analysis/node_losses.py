@@ -91,7 +91,8 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
         elif event.code in _FENCE_STATES:
             state = _FENCE_STATES[event.code]
             loss = record(node, event, is_new=has_ended and state in ("fencing", "confirmed"))
-            if loss.fence_state != "fenced":
+            is_canceled_by_confirmation = event.code == "fence-canceled" and loss.fence_state == "confirmed"
+            if loss.fence_state != "fenced" and not is_canceled_by_confirmation:
                 loss.fence_state = state
                 loss.fenced_by = event.node
             if event.code == "fencing-stop-failed":

@@ -627,7 +627,7 @@ MESSAGES: dict[str, str] = {
     "standby-because": "put in standby by {by}: {reason}",
     # -- The daemon and pulse ------------------------------------------------------------------------------------------
     "fencing": "fencing {node}: it is unreachable and may still be running a group",
-    "fence-canceled": "fencing of {node} was canceled because the node has recovered",
+    "fence-canceled": "fencing of {node} was canceled because it is no longer needed",
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
     "self-fencing": "{group}: failed to stop, so the watchdog will reset this node to let another one take over",
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",

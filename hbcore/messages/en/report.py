@@ -52,7 +52,7 @@ MESSAGES: dict[str, str] = {
     ),
     "report-timeline-many": "TIMELINE: {count} faults, oldest first",
     "report-unresolved": "Unresolved after {duration}.",
-    "report-resolved": "Resolved at {at}, after {duration}.",
+    "report-resolved": "The fault ended at {at}, after {duration}.",
     "report-harmless": "No service was interrupted.",
     "report-outage": "{group} was down from {at} for {duration}, until {node} started it.",
     "report-outage-ended": "{group} was down from {at} for {duration}.",

@@ -208,6 +208,7 @@ def test_owner_that_misses_the_rollback_returns_without_acting(clusters: ReusedC
     assert all(call.unit == "hbcored.service" for call in c.list_calls())
 
 
+@pytest.mark.needs("drbdadm")
 def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
     with clusters.expect_no_change() as c:
         hosts = "on node1 { address 192.0.2.1:7788; } on node2 { address 192.0.2.2:7788; }"

@@ -243,6 +243,13 @@ def test_confirmation_is_offered_for_the_node_that_blocks_the_failover() -> None
     assert (incident.kind, incident.action.action) == ("node-lost", confirm_off("e"))
 
 
+def test_confirmation_outlasts_the_fencing_that_it_cancels() -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    events = [logged(code, "b", "a") for code in ("fencing", "asked-fence", "fence-canceled")]
+    (incident,) = list_incidents(status, events)
+    assert incident.kind == "node-confirmed-off"
+
+
 def test_node_that_is_heard_is_never_presumed_off() -> None:
     status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
     failed = replace(status, alarms=[*status.alarms, raised("alarm-fence-failed", "b", "a", error="-")])
