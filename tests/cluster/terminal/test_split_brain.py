@@ -83,7 +83,10 @@ def test_status_and_metrics_are_critical_once_both_sides_run_the_group() -> None
     with Cluster() as c:
         c.start()
         reset_cluster(c)
+        for node, peer in (("node1", 2), ("node2", 1)):  # the tunnel must work without ARP
+            mac = c.run(f"node{peer}", "cat", "/sys/class/net/eth0/address").out.strip()
+            assert c.run(node, "ip", "neigh", "replace", f"192.168.100.{peer}", "dev", "eth0", "lladdr", mac).code == 0
         c.cut_heartbeats()
-        partition(c, "ether type arp")  # node2 finds the address unused, and the tunnel stays up
+        partition(c, "ether type arp")  # node2 finds the address unused
         until(lambda: "CRITICAL" in c.hbctl("node1", "status").out)
         assert 'state="critical"} 1' in c.hbctl("node1", "metrics").out
