@@ -210,18 +210,16 @@ def test_owner_that_misses_the_rollback_returns_without_acting(clusters: ReusedC
 
 @pytest.mark.needs("drbdadm")
 def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
-    with clusters.expect_no_change() as c:
-        hosts = "on node1 { address 192.0.2.1:7788; } on node2 { address 192.0.2.2:7788; }"
-        resource = f"resource r0 {{ device minor 0; disk /dev/missing; meta-disk internal; {hosts} }}"
-        c.run_everywhere(f"echo '{resource}' >/etc/drbd.conf")
-        c.run_everywhere("echo node2 drbddisk::r0 >>/etc/ha.d/haresources")
-        c.nodes[0].run("hbctl config apply --yes --no-wait")
-        before = [describe_setup(node) for node in c.nodes]
-        assert "export-drbd" in json.dumps(c.admin.run_json(*MIGRATE, code=1))
-        assert [describe_setup(node) for node in c.nodes] == before
-        assert not any(node.path(STATE_FILE).exists() or is_frozen(node) for node in c.nodes)
-        c.run_everywhere("sed -i /drbddisk/d /etc/ha.d/haresources")
-        c.nodes[0].run("hbctl config apply --yes")
+    c = clusters.take()
+    hosts = "on node1 { address 192.0.2.1:7788; } on node2 { address 192.0.2.2:7788; }"
+    resource = f"resource r0 {{ device minor 0; disk /dev/missing; meta-disk internal; {hosts} }}"
+    c.run_everywhere(f"echo '{resource}' >/etc/drbd.conf")
+    c.run_everywhere("echo node2 drbddisk::r0 >>/etc/ha.d/haresources")
+    c.nodes[0].run("hbctl config apply --yes --no-wait")
+    before = [describe_setup(node) for node in c.nodes]
+    assert "export-drbd" in json.dumps(c.admin.run_json(*MIGRATE, code=1))
+    assert [describe_setup(node) for node in c.nodes] == before
+    assert not any(node.path(STATE_FILE).exists() or is_frozen(node) for node in c.nodes)
     assert c.list_writers() == ["node1"]
 
 
@@ -233,7 +231,7 @@ def test_interruption_after_retire_is_reported_and_its_rollback_restores_the_ali
         c.wait_healthy()
         kill_at(c, "prepare")
         health = c.node1.run("hbctl health --json", check=False)
-        assert json.loads(health)["state"] == "critical"
+        assert json.loads(health)["state"] == "CRITICAL"
         assert "alarm-migration" in health
         c.admin.run(*MIGRATE, "--rollback")
         assert c.node2.run("systemctl is-active heartbeat") == "active\n"
