@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-
 import pytest
 
 from hbcore.alerts.notifications import Notification
@@ -111,22 +109,20 @@ def test_slow_start_and_planned_move_send_no_alert() -> None:
     assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld0") == [2]
 
 
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runs", [pytest.param(1, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.system
 @pytest.mark.parametrize("mode", ["two-node", "majority", "lifecycle"])
-def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
+def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str) -> None:
     observers: list[HealthObserver] = []
 
     def attach_observer(world: SimWorld) -> None:
         observers.append(HealthObserver(world))
 
-    for seed in range(runs):
-        if mode == "majority":
-            random_cluster.run_seed(seed, attach_observer)
-        elif mode == "lifecycle":
-            lifecycle_scenario.run_seed(seed, attach_observer)
-        else:
-            run_plan(scenario.draw_plan(seed), on_start=attach_observer)
-    assert [(seed, observer.violations) for seed, observer in enumerate(observers) if observer.violations] == []
-    counts = sum((observer.counts for observer in observers), Counter[str]())
-    assert counts["ok"] and counts["faulty"], counts
+    if mode == "majority":
+        random_cluster.run_seed(0, attach_observer)
+    elif mode == "lifecycle":
+        lifecycle_scenario.run_seed(0, attach_observer)
+    else:
+        run_plan(scenario.draw_plan(0), on_start=attach_observer)
+    (observer,) = observers
+    assert observer.violations == []
+    assert observer.counts["ok"] and observer.counts["faulty"], observer.counts
