@@ -8,6 +8,7 @@ Target labels and error messages never contain secrets. Sending ends within DELI
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import re
@@ -66,7 +67,8 @@ class AlertDestination(Struct, frozen=True):
 def main() -> int:
     request = msgspec.json.decode(sys.stdin.buffer.read(), type=DeliveryRequest)
     reply = msgspec.json.encode(deliver(request)) + b"\n"
-    with open(1, "wb", buffering=0, closefd=False) as out:
+    # The daemon may have exited meanwhile.
+    with contextlib.suppress(BrokenPipeError), open(1, "wb", buffering=0, closefd=False) as out:
         out.write(reply)
     os._exit(0)  # do not wait for sender threads that have timed out
 

@@ -34,7 +34,10 @@ class ImportProgress:
             self._send_life_sign()
 
     def _send_life_sign(self) -> None:
-        self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.ALIVE_PACKET, which is not imported yet
+        try:
+            self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.ALIVE_PACKET, which is not imported yet
+        except ConnectionError:
+            sys.exit(0)  # pulse has died
         self._next_s = time.monotonic() + self._interval_s
 
 

@@ -23,8 +23,11 @@ SWITCH_INTERVAL_S = 0.0002
 async def _main(sock: socket.socket, argv: list[str]) -> int:
     sock.setblocking(False)
     loop = asyncio.get_running_loop()
-    await loop.sock_sendall(sock, protocol.ALIVE_PACKET)
-    packet = await loop.sock_recv(sock, protocol.MAX_PACKET_BYTES)
+    try:
+        await loop.sock_sendall(sock, protocol.ALIVE_PACKET)
+        packet = await loop.sock_recv(sock, protocol.MAX_PACKET_BYTES)
+    except ConnectionError:
+        return 0  # pulse has died before this daemon took over anything
     if not packet:
         return 0  # this daemon was preloaded for a hot restart that was canceled
     hello = protocol.decode(packet)

@@ -54,6 +54,18 @@ def read_first_report(cluster: ClusterConfig) -> NodeReport:
             daemon.wait()
 
 
+@pytest.mark.parametrize("is_importing", [False, True], ids=["before the imports", "during the imports"])
+def test_preloaded_daemon_exits_quietly_if_pulse_dies(is_importing: bool) -> None:
+    pulse_sock, daemon_sock = protocol.create_socket_pair()
+    argv = [sys.executable, "-m", "hbcore.daemon", "--preload", "--fd", str(daemon_sock.fileno())]
+    with pulse_sock, daemon_sock:
+        daemon = subprocess.Popen(argv, pass_fds=[daemon_sock.fileno()], stderr=subprocess.PIPE)
+        if is_importing:
+            assert select.select([pulse_sock], [], [], 120)[0]
+    assert daemon.communicate()[1] == b""
+    assert daemon.returncode == 0
+
+
 @in_namespace
 def test_first_report_lists_service_interfaces() -> None:
     """Pulse needs the local interfaces to detect a duplicate node name, and would send heartbeats without them."""
