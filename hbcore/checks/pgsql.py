@@ -28,6 +28,7 @@ async def check_pgsql(check: HealthCheck) -> CheckResult:
     import asyncpg
 
     async with open_stream(check) as (reader, writer):
+        tcp_transport = writer.transport
         # Negotiated here so that the limits apply to the decrypted stream, and PGSSL* and ~/.postgresql are ignored.
         writer.write(SSL_REQUEST)
         reply = await reader.readexactly(1)
@@ -48,7 +49,9 @@ async def check_pgsql(check: HealthCheck) -> CheckResult:
                 ) from None
             raise loop.error or error from None
         finally:
-            loop.disconnect()
+            loop.stop_forwarding()
+            # Not the TLS transport: in Python 3.11.2, that fails if the server and then asyncpg have closed it.
+            tcp_transport.abort()
     return make_result(has_row, "server-healthy" if has_row else "server-empty")
 
 
@@ -121,11 +124,9 @@ class GuardedLoop:
         self._forwarder = asyncio.create_task(self._forward_messages(protocol))
         return self._transport, protocol
 
-    def disconnect(self) -> None:
-        """Stop forwarding and drop the connection without waiting for a TLS shutdown."""
+    def stop_forwarding(self) -> None:
         if self._forwarder is not None:
             self._forwarder.cancel()
-        self._transport.abort()
 
     async def _forward_messages(self, protocol: asyncio.Protocol) -> None:
         challenged = False
