@@ -321,6 +321,7 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
             break
         waited_s += not any(map(_awaits_lost_fencer, world.machines))
         in_maintenance = _end_overrides(world)
+        _confirm_unseen_peer_off(world)
         world.run(1)
         idle = [v for v in world.volumes.values() if must_write(v) and world.now - v.written_ns > SECOND]
         if checker.violations or (not idle and world.now - checker.active_ns >= REST_NS):
@@ -337,6 +338,15 @@ def _awaits_lost_fencer(machine: SimMachine) -> bool:
     """True if a node that is now off has announced that it is fencing this one."""
     fencer = machine.engine.state.overrides.value(FENCING_OVERRIDE, machine.name) if machine.engine else ""
     return any(other.name == fencer and not other.powered for other in machine.peers)
+
+
+def _confirm_unseen_peer_off(world: SimWorld) -> None:
+    """Give the confirmation that a node of a pair needs if it has booted without its peer (decision 3, point 44)."""
+    for machine in world.machines:
+        if machine.engine is not None and machine.engine.state.has_started_alone:
+            (peer,) = machine.peers
+            if not peer.can_boot:
+                machine.run_command("fence", peer.name)
 
 
 def _end_overrides(world: SimWorld) -> bool:
