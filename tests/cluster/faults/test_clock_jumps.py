@@ -56,6 +56,7 @@ def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
         two.run(name, START)
     two.wait_served("one", 40)
     until(lambda: all("peer-two-way" in two.event_codes(name) for name in ("one", "two")))
+    until(lambda: "group-started" in two.event_codes("one"))  # the address answers before that is logged
     event_counts = {name: len(two.event_codes(name)) for name in ("one", "two")}
     steady_at = time.monotonic()
     for name in ("one", "two"):

@@ -5,6 +5,7 @@ Each is a User Mode Linux guest, whose kernel has IPVS. Judged by the pages that
 
 from __future__ import annotations
 
+import json
 import re
 import time
 from collections.abc import Iterator
@@ -80,6 +81,13 @@ def pages(machines: UmlCluster) -> set[str]:
     return set(machines.run("client", FETCH_PAGES).split("\n")) - {""}
 
 
+def list_server_states(machines: UmlCluster, node: str) -> list[str]:
+    """Return the states of the real servers according to the director on `node`; none if it does not answer."""
+    directors = json.loads(machines.run(node, "python -m hbcore.cli.hbctl lb status --json 2>/dev/null || true"))
+    services = [service for director in directors if director["node"] == node for service in director["services"]]
+    return [server["state"] for service in services for server in service["servers"]]
+
+
 def test_directors_balance_requests_and_a_download_survives_failover(pair: UmlCluster) -> None:
     until(lambda: pages(pair) == {"Test Page web1", "Test Page web2"}, 150)
     pair.run("web1", STOP)
@@ -89,6 +97,7 @@ def test_directors_balance_requests_and_a_download_survives_failover(pair: UmlCl
     for name in ("web1", "web2"):
         pair.run(name, START)
     until(lambda: pages(pair) == {"Test Page web1", "Test Page web2"}, 30)
+    until(lambda: list_server_states(pair, "two") == ["up", "up"], 150, 10)  # its checks are slow to start in a guest
     pair.run("client", f"(wget -qT 60 -t 1 -O /run/large http://{VIP}/large; echo $? >/run/ended) >/dev/null 2>&1 &")
     socket = re.compile(rf":(\d+) +{VIP}:80")
     port = until(lambda: socket.search(pair.run("client", f"ss -Htn state established dst {VIP}")))[1]
