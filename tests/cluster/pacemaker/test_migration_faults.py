@@ -68,13 +68,17 @@ class ReusedCluster:
         c = self.take()
         before = [describe_setup(node) for node in c.nodes]
         yield c
-        c.wait_healthy()
-        c.wait_writing(c.node1)
+        assert_managed_by_hbcored(c)
         assert [describe_setup(node) for node in c.nodes] == before
-        for node in c.nodes:
-            assert list_units(node, "active") == {"hbcored"} and not read_cibs(node) and not is_frozen(node)
-        assert c.list_holders(LEDGER_VIP) == c.list_holders(LEDGER_VIP6) == ["node1"]
         self._clean = c
+
+
+def assert_managed_by_hbcored(c: MigrationCluster) -> None:
+    c.wait_healthy()
+    c.wait_writing(c.node1)
+    for node in c.nodes:
+        assert list_units(node, "active") == {"hbcored"} and not read_cibs(node) and not is_frozen(node)
+    assert c.list_holders(LEDGER_VIP) == c.list_holders(LEDGER_VIP6) == ["node1"]
 
 
 @pytest.fixture(scope="module")
@@ -220,6 +224,9 @@ def test_drbd_is_refused_and_nothing_changes(clusters: ReusedCluster) -> None:
     assert "export-drbd" in json.dumps(c.admin.run_json(*MIGRATE, code=1))
     assert [describe_setup(node) for node in c.nodes] == before
     assert not any(node.path(STATE_FILE).exists() or is_frozen(node) for node in c.nodes)
+    c.run_everywhere("sed -i /drbddisk/d /etc/ha.d/haresources")
+    c.nodes[0].run("hbctl config apply --yes")
+    assert_managed_by_hbcored(c)
     assert c.list_writers() == ["node1"]
 
 
