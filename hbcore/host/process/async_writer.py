@@ -1,6 +1,6 @@
 """Write log lines without blocking, and without failing when the reader goes away.
 
-Each destination has a bounded queue and a thread that drains it and exits when it is empty. A stalled disk, a lost
+Each destination has a bounded queue and a thread that drains it and exits when it stays empty. A stalled disk, a lost
 terminal or a full pipe blocks only that thread. Long-running processes also send `sys.stderr` through such a queue.
 """
 
@@ -24,6 +24,8 @@ from hbcore import reopen_closed_streams
 
 MAX_QUEUED_BYTES = 1 << 20  # per destination; an empty queue also accepts a longer line
 EXIT_FLUSH_TIMEOUT_S = 1.0  # for lines that are still queued at exit
+# Starting a thread blocks the caller until the thread is scheduled, so a burst of lines must not start one for each.
+IDLE_TIMEOUT_S = 1.0
 
 DropNoticeFormatter = Callable[[int], bytes]  # formats the number of dropped lines as a line, including the newline
 
@@ -43,25 +45,28 @@ class AsyncWriter:
         self._format_dropped = format_dropped
         self._lines: deque[bytes] = deque()
         self._queued_bytes = self._dropped = 0
-        self._busy = False
+        self._busy = False  # a line is queued or being written
+        self._has_thread = False
         self._condition = threading.Condition()  # reentrant, because a destructor or signal handler may also write
         _writers.add(self)
 
     def put(self, line: bytes) -> None:
-        """Queue a line, or count it as dropped if the queue is full. This never blocks or raises."""
+        """Queue a line, or count it as dropped if the queue is full. This never waits for I/O or raises."""
         with self._condition:
             if self._queued_bytes and self._queued_bytes + len(line) > MAX_QUEUED_BYTES:
                 self._dropped += 1
             else:
                 self._queue_drop_notice()
                 self._append(line)
-            if self._busy:
-                return
             self._busy = True
+            if self._has_thread:
+                self._condition.notify_all()
+                return
+            self._has_thread = True
         try:
             threading.Thread(target=self._run, name="outlet", daemon=True).start()
         except RuntimeError:  # no thread is available; the next line retries
-            self._busy = False
+            self._busy = self._has_thread = False
 
     def flush(self, timeout_s: float) -> bool:
         """Wait until all queued lines are written. Return False on timeout."""
@@ -88,7 +93,9 @@ class AsyncWriter:
                 if not self._lines:
                     self._busy = False
                     self._condition.notify_all()
-                    return
+                    if not self._condition.wait_for(lambda: self._lines, IDLE_TIMEOUT_S):
+                        self._has_thread = False
+                        return
                 line = self._lines.popleft()
             with contextlib.suppress(OSError):
                 self._write(line)

@@ -42,6 +42,20 @@ def test_lines_dropped_from_a_full_queue_are_replaced_by_a_count() -> None:
     os.close(writer)
 
 
+def test_one_thread_writes_until_the_queue_stays_empty(monkeypatch: pytest.MonkeyPatch) -> None:
+    threads: list[threading.Thread] = []
+    out = async_writer.AsyncWriter(lambda line: threads.append(threading.current_thread()), lambda count: b"")
+    for idle_timeout_s in (60, 60, 0):
+        monkeypatch.setattr(async_writer, "IDLE_TIMEOUT_S", idle_timeout_s)
+        out.put(LINE)
+        assert out.flush(30)
+    (first,) = set(threads)
+    first.join(30)
+    out.put(LINE)
+    assert out.flush(30)
+    assert threads[3] is not first
+
+
 def test_write_all_writes_everything_to_a_non_blocking_descriptor() -> None:
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
