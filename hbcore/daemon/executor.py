@@ -7,8 +7,9 @@ separately.
 
 from __future__ import annotations
 
-from collections import deque
+import asyncio
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
@@ -18,11 +19,11 @@ from hbcore.agents.runner import ResourceRunner
 from hbcore.daemon.drivers.fencing import Fencer
 from hbcore.daemon.drivers.guard import GateManager
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
+from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
-from hbcore.host.process import realtime
 from hbcore.host.storage.resource_records import RecordStore
 from hbcore.messages.coded_text import coded
 from hbcore.model.effects import (
@@ -50,7 +51,7 @@ if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
 
 MAX_PROBED_NEIGHBORS = 3  # extra probe targets; a reply from any one of them is sufficient
-LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
+RETRY_INTERVAL_S = 0.02  # lets a late script or hook begin before the next one is retried
 
 
 class EffectExecutor:
@@ -73,6 +74,7 @@ class EffectExecutor:
         disk: StateWriter,
         records: RecordStore,
         fencer: Fencer,
+        boost: PriorityBoost,
         step: EngineStep,
         spawn: Callable[[Coroutine[Any, Any, None]], None],
         local_ips: Callable[[], Mapping[str, tuple[str, ...]]],
@@ -92,6 +94,7 @@ class EffectExecutor:
             disk: Writes the persistent state.
             records: Writes the records of the resources that may be running.
             fencer: Fences nodes.
+            boost: Gives priority to the retries of late starts.
             step: Reports results to the engine.
             spawn: Starts a background task.
             local_ips: Returns this host's own addresses by interface.
@@ -116,13 +119,15 @@ class EffectExecutor:
         self._mounts = mounts
         self._arp = arp
         self._disk = disk
+        self._boost = boost
         self.drbd: DrbdDriver | None = None
         self._step = step
         self._spawn = spawn
         self._local_ips = local_ips
         self._address_starts = 0  # batches in progress
-        self._late_results: deque[list[OperationFinished]] = deque()  # not reported yet; one entry per group
-        self._boosted = False  # late starts are being repeated with real-time scheduling
+        self._late_results: list[list[OperationFinished]] = []  # not reported yet; one entry per group
+        self._retry_size = 1  # groups in the next report of late starts
+        self._retry_lock = asyncio.Lock()
 
     def log_event(self, event: LogEvent) -> None:
         self._log(event)
@@ -166,12 +171,26 @@ class EffectExecutor:
             is_exclusive=run.is_exclusive,
         )
         self.active_operations -= run.operation != "status"
-        self._step(*await self._mark_hung_mounts([run], [result]))
+        (result,) = await self._mark_hung_mounts([run], [result])
+        await self._report_script(result)
 
     async def _run_hook(self, run: RunHook) -> None:
         result = await self._hooks.run(run)
         self.active_operations -= 1
-        self._step(result)
+        await self._report_script(result)
+
+    async def _report_script(self, result: OperationFinished) -> None:
+        """Report the result of a script or hook to the engine, and late ones one at a time.
+
+        Otherwise each retry would queue behind the reports of all the others, and miss its new deadline too.
+        """
+        if result.outcome is not OperationOutcome.LATE:
+            self._step(result)
+            return
+        async with self._retry_lock:
+            self._boost.renew()
+            self._step(result)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _run_addresses(self, runs: Sequence[RunOperation]) -> None:
         valid_s = {group: self._gates.get_lifetime_s(group) for group in {run.group for run in runs}}
@@ -184,12 +203,11 @@ class EffectExecutor:
             self._step(*await self._mark_hung_mounts(runs, results))
 
     def _report_address_starts(self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]) -> None:
-        """Report the results of a batch of address starts to the engine, and the late ones one group at a time.
+        """Report the results of a batch of address starts to the engine, and the late ones a few groups at a time.
 
         The engine retries a start that missed its deadline as soon as it is reported. On an overloaded host, retrying
-        the whole batch would miss each new deadline too, and no address would ever start. Until all late starts have
-        succeeded, the daemon also uses real-time scheduling if permitted, because routine work for many groups can
-        exhaust its share of the CPU.
+        the whole batch would miss each new deadline too, and no address would ever start. The retries therefore begin
+        with one group, and double in size until one is late again.
         """
         self._address_starts -= 1
         late: dict[str, list[OperationFinished]] = {}
@@ -197,15 +215,17 @@ class EffectExecutor:
             if result.outcome is OperationOutcome.LATE:
                 late.setdefault(run.group, []).append(result)
         self._late_results.extend(late.values())
-        if late and not self._boosted:
-            self._boosted = not realtime.enable_scheduling(LATE_START_PRIORITY)
+        if late:
+            self._retry_size = 1
+        if self._late_results:
+            self._boost.renew()
         if others := [result for result in results if result.outcome is not OperationOutcome.LATE]:
             self._step(*others)
         while self._late_results and not self._address_starts:
-            self._step(*self._late_results.popleft())
-        if self._boosted and not self._address_starts:
-            self._boosted = False
-            realtime.disable_scheduling()
+            groups = self._late_results[: self._retry_size]
+            del self._late_results[: self._retry_size]
+            self._retry_size *= 2
+            self._step(*chain.from_iterable(groups))
 
     async def _mark_hung_mounts(
         self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]

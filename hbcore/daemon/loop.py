@@ -53,6 +53,7 @@ from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import watch_disks
 from hbcore.daemon.monitors.units import watch_units
+from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.daemon.uptime import Uptimes
@@ -218,6 +219,7 @@ class DaemonLoop:
             now_ns=clock.now_ns,
             format_message=coded,
         )
+        self._boost = PriorityBoost()
         self._executor = EffectExecutor(
             runner=self._runner,
             hooks=self._hooks,
@@ -226,6 +228,7 @@ class DaemonLoop:
             mounts=self._mounts,
             arp=arp,
             fencer=self._fencer,
+            boost=self._boost,
             disk=self._disk,
             records=self._records,
             step=self._step,
@@ -748,6 +751,7 @@ class DaemonLoop:
         self._step(Tick())
 
     def _execute(self, effects: list[Effect]) -> None:
+        self._boost.observe(self._engine.state, clock.now_ns())
         self._follow_definitions()
         dispatch_effects(self._inputs.uptimes.filter_effects(effects, self._engine.state.groups), self._executor)
         if self._checks:
