@@ -52,7 +52,7 @@ def _delete_group(c: Cluster, group: str) -> None:
     until(lambda: _owner(c, "node1", group) == _owner(c, "node2", group) == "" and len(_haresources(c)) == 1)
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster) -> None:
     def change(*words: str) -> str:
         result = c.hbctl("node1", *words, "--yes")

@@ -145,7 +145,7 @@ def users() -> list[Any]:
         return [("an ordinary user", 5)]
     check_version = [PYTHON, "-c", f"import sys; sys.exit(sys.version_info[:2] != {sys.version_info[:2]})"]
     same_version = Path(PYTHON).exists() and subprocess.run(check_version, check=False).returncode == 0
-    return [("root", 5), *([pytest.param(("an ordinary user", 1), marks=pytest.mark.slow)] if same_version else [])]
+    return [("root", 5), *([("an ordinary user", 1)] if same_version else [])]
 
 
 @pytest.fixture(params=users(), ids=lambda param: param[0])
@@ -212,6 +212,7 @@ def signers(datagrams: list[str], loaded: LoadResult) -> list[tuple[int, int]]:
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/IPaddr2")
+@pytest.mark.slow
 def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab) -> None:
     c, cl_status = lab.cluster, lab.cl_status
     log = c.directory("node1", "log")

@@ -196,7 +196,7 @@ def test_real_server_setup_installs_a_systemd_unit_for_boot(tmp_path: Path) -> N
 # -- nodes that are real servers, too ----------------------------------------------------------------------------------
 
 
-@pytest.fixture(scope="module", params=[BALANCER, f"IPv6addr::{VIP6}/64 httpd"])
+@pytest.fixture(scope="module", params=[BALANCER, pytest.param(f"IPv6addr::{VIP6}/64 httpd", marks=pytest.mark.slow)])
 def both(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, str]]:
     """A cluster whose nodes are also real servers, with either a load balancer or an ordinary IPv6 group.
 

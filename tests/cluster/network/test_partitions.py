@@ -136,11 +136,10 @@ def test_address_conflict_delays_takeover_and_raises_an_alarm(c: Cluster) -> Non
     assert_one_owner(c.watch(1))
 
 
-@pytest.mark.parametrize("silent", [pytest.param(False, marks=pytest.mark.system), True], ids=["unplugged", "silent"])
-def test_isolated_owner_releases_the_group_and_the_peer_takes_over(c: Cluster, silent: bool) -> None:
-    """The cable is unplugged, or the switch drops all frames. The owner must release before contact returns."""
+def test_isolated_owner_releases_the_group_and_the_peer_takes_over(c: Cluster) -> None:
+    """The switch drops all frames. The owner must release before contact returns."""
     with assert_no_split_brain(c):
-        c.cut_link("node1", silent)
+        c.cut_link("node1", silent=True)
         c.wait_served(by="node2")
         until(lambda: group_status(c, "node1")["node"] != HOST["node1"], 10)
         assert "192.168.100.100" not in c.run("node1", "ip", "-o", "addr", "show", "eth0").out

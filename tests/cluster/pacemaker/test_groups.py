@@ -203,6 +203,7 @@ def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
     assert "Pacemaker starts no resources" in c.hbctl("node1", "group", "delete", "power", "--dry-run").out
 
 
+@pytest.mark.slow
 def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster) -> None:
     """Red Hat solution 2619961: a wrong name in pcmk_host_list blocked failover when that node was lost."""
     agent = "stonith:fence_lab"
@@ -218,6 +219,7 @@ def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster)
     until(lambda: status(c)["protection"]["gaps"] == [], START_TIMEOUT_S, 0.3)
 
 
+@pytest.mark.slow
 def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     """ansible-collections/community.general#10426: this was reported as a failure."""
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
@@ -286,6 +288,7 @@ def test_dry_run_warns_of_an_address_that_another_host_uses(c: Cluster) -> None:
     assert [item["values"] for item in findings if item["code"] == "setup-address-in-use"] == [[CLIENT]]
 
 
+@pytest.mark.slow
 def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
     def change(node: str, *args: str) -> str:
         result = c.hbctl(node, *args, "--yes")

@@ -121,9 +121,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         wait_for_owner(other)
 
 
-@pytest.mark.parametrize(
-    "engine", ["hbcore", pytest.param("pacemaker", marks=[*PACEMAKER.marks, pytest.mark.slow])], indirect=True
-)
+@pytest.mark.slow
 def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None:
     c, site = engine.c, engine.site
     node = owner(c, site)
