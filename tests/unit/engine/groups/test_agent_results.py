@@ -93,10 +93,14 @@ class Cluster(MajorityChecker):
         return {problem.code: problem.state for problem in evaluate_health(status).problems}
 
 
-@pytest.fixture(
-    params=[(2, 0), pytest.param((3, 1), marks=pytest.mark.system), pytest.param((3, 0), marks=pytest.mark.slow)],
-    ids=["pair", "witness", "three"],
-)
+PAIR = pytest.param((2, 0), id="pair")
+WITNESS = pytest.param((3, 1), id="witness", marks=pytest.mark.system)
+THREE = pytest.param((3, 0), id="three", marks=pytest.mark.slow)
+# For what a node decides about its own resources, without regard to votes.
+node_local = pytest.mark.parametrize("config", [PAIR, THREE], indirect=True)
+
+
+@pytest.fixture(params=[PAIR, WITNESS, THREE])
 def config(request: pytest.FixtureRequest) -> ClusterConfig:
     nodes, witnesses = request.param
     base = database_config(nodes, witnesses=witnesses, services=("disk", "db"))
@@ -272,6 +276,7 @@ def test_owner_whose_software_is_removed_is_fenced(config: ClusterConfig) -> Non
     assert (c.fenced, c.hosts) == (1, ["node2"])
 
 
+@node_local
 def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (POLICY.monitor_ns, 0)
@@ -279,6 +284,7 @@ def test_only_the_owner_runs_recurring_monitors(config: ClusterConfig) -> None:
     assert (c.intervals_ns["node1"], c.intervals_ns["node2"]) == (0, POLICY.monitor_ns)
 
 
+@node_local
 def test_dead_service_whose_stop_fails_restarts_in_place(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.first.agents[DB] = AgentBehavior(fails_to_stop_if_dead=True)
@@ -340,6 +346,7 @@ def test_failed_group_recovers_after_a_crash_while_the_peer_is_away(config: Clus
     assert len(c.hosts) == 1
 
 
+@node_local
 def test_database_does_not_restart_before_the_monitor_of_its_disk_has_ended(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.first.agents[DISK] = AgentBehavior(status_ns=300 * MS)
@@ -357,6 +364,7 @@ def test_shutdown_does_not_wait_for_an_inconclusive_probe(config: ClusterConfig)
     assert c.hosts == ["node2"]
 
 
+@node_local
 def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: ClusterConfig) -> None:
     c = boot_cluster(replace(config, fencing=()))
     c.first.agents[DB] = AgentBehavior(hanging=STOP)
@@ -391,6 +399,7 @@ def test_failed_probe_leads_to_a_stop_and_then_a_start(config: ClusterConfig) ->
     assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
 
 
+@node_local
 def test_probe_of_an_unmonitored_disk_overrules_its_record(config: ClusterConfig) -> None:
     address, disk, database = config.groups[0].resources
     c = Cluster(with_resources(config, address, replace(disk, policy=replace(POLICY, monitor_ns=0)), database)).boot()
@@ -534,6 +543,7 @@ def test_service_that_detaches_slowly_is_starting_until_its_status_says_running(
     assert (c.operations, c.problems(c.first)) == ([], {})
 
 
+@node_local
 @pytest.mark.parametrize(
     "status",
     [
@@ -566,6 +576,7 @@ def test_script_without_a_status_is_never_queried_and_its_record_ends_with_a_reb
     assert (len(c.hosts), c.queried) == (1, set())
 
 
+@node_local
 def test_health_is_not_ok_without_a_successful_monitor(config: ClusterConfig) -> None:
     c = Cluster(with_policy(config, on_fail=OnFail.IGNORE)).boot()
     c.first.agents[DB] = AgentBehavior(fixed_status=OperationOutcome.REMOTE_UNRESPONSIVE)
@@ -608,6 +619,7 @@ def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> N
     assert c.operations == ["node1 stop db", "node1 start disk", "node1 start db"]
 
 
+@node_local
 def test_database_is_stopped_before_a_disk_whose_status_always_succeeds(config: ClusterConfig) -> None:
     c = Cluster(config)
     c.first.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)
@@ -695,6 +707,7 @@ def test_missing_agent_does_not_block_the_other_nodes_after_another_probe_has_fa
     assert "node2 stop disk" in c.operations
 
 
+@node_local
 def test_stray_copy_is_stopped_although_another_script_is_missing(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(fixed_status=OperationOutcome.NOT_INSTALLED)
@@ -747,6 +760,7 @@ def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfi
     assert c.problems(c.first) == {"status-not-stopped": "warning"}
 
 
+@node_local
 @pytest.mark.parametrize("is_declared", [True, False])
 def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: ClusterConfig, is_declared: bool) -> None:
     web = Resource("web", "script", "web", policy=replace(POLICY, per_node=is_declared))

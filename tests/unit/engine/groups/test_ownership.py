@@ -330,7 +330,7 @@ def test_peer_host_that_answered_must_be_silent_for_a_deadtime() -> None:
 @pytest.mark.rule("0003.5")
 def test_exclusive_group_waits_for_the_operator_if_the_peer_was_never_heard() -> None:
     node = SingleNode(exclusive=True, stored=StoredState())
-    node.run(20_000)
+    node.run(20_000, step_ms=100)
     assert node.engine.state.peer.state(node.now) is PeerState.LOST
     assert node.group.decision == "S7" and not node.group.is_owner
 
@@ -461,6 +461,7 @@ def test_client_arp_requests_do_not_delay_a_claim_when_the_peer_is_unknown() -> 
     for index in (0, 1):
         node = SingleNode(index=index, stored=StoredState())
         start_ns = node.now
+        node.run(11_000, step_ms=100)  # no claim begins before initdead
         while not node.group.is_owner and node.now - start_ns < 60 * SECOND:
             node.run(20)
             node.step(AddressObserved("eth0", VIP, CLIENT_MAC, "question", node.now))
@@ -722,6 +723,6 @@ def test_running_group_continues_despite_a_duplicate_node_name() -> None:
 def test_node_refused_for_a_duplicate_name_never_starts_a_group() -> None:
     node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
     node.step(DuplicateNodeName(node.now, refused=True))
-    node.run(60_000)
+    node.run(60_000, step_ms=100)
     node.run(2000, node.heartbeat(OwnershipState.RELEASED, 9))
     assert not node.resources_run("start") and node.engine.state.mode() is NodeMode.REFUSED

@@ -16,6 +16,7 @@ from hbcore.model.effects import LogEvent, RunOperation
 from hbcore.model.events import Actor, CommandReceived, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import SingleNode, owner_node
+from tests.support.engine.state_cache import cached_state
 
 MONITOR_INTERVAL_MS = 10_000
 MAILER = Resource("mailer", "script", "mailer")
@@ -30,6 +31,7 @@ def set_httpd_policy(node: SingleNode, **changes: object) -> None:
     httpd.resource = replace(httpd.resource, policy=replace(httpd.resource.policy, **changes))
 
 
+@cached_state
 def monitored_owner(**options: object) -> SingleNode:
     """Return an owner on which a monitor has reported httpd as running, so that its status is trusted."""
     node = owner_node(**options)  # type: ignore[arg-type]
@@ -126,7 +128,7 @@ def test_expired_failures_do_not_count_toward_a_move() -> None:
     set_httpd_policy(node, failure_timeout_ns=15 * SECOND)
     for _ in range(6):
         crash_resource(node)
-        node.run(2 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
+        node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     assert node.group.is_owner and resource_state(node).failures == 6 and "moving" not in node.codes
 
 

@@ -42,7 +42,7 @@ def test_move_ends_by_itself_only_with_a_duration(nodes: int, witnesses: int, du
     assert sim.owners() == [owner]
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize(("failback", "owner"), [(True, "node2"), (False, "node1")])
 def test_failback_policy_applies_after_a_failover(nodes: int, witnesses: int, failback: bool, owner: str) -> None:
     sim = move_to_node2(nodes, witnesses, failback=failback)
@@ -107,7 +107,7 @@ def run_until_finished(sim: MajoritySim, number: int) -> list[str]:
     return [unmet.code for unmet in pending.unmet if unmet.final]
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize(("cleared", "pinned"), [(False, "node2"), (True, "")])
 def test_canceled_move_restores_the_earlier_pin(nodes: int, witnesses: int, cleared: bool, pinned: str) -> None:
     sim = move_to_node2(nodes, witnesses, failback=False, duration_s=HOUR_S)
@@ -144,7 +144,7 @@ def displace_from_node2(nodes: int, witnesses: int) -> MajoritySim:
     return sim
 
 
-@every_topology
+@both_modes
 def test_canceled_move_to_the_pinned_node_fails_and_is_not_resumed(nodes: int, witnesses: int) -> None:
     sim = displace_from_node2(nodes, witnesses)
     sim.node(2).power_off()

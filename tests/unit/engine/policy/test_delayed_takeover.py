@@ -71,18 +71,18 @@ def test_returning_owner_starts_the_waiting_group() -> None:
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("gone_s", [0, 100])
+@pytest.mark.parametrize("gone_s", [0, 5])
 def test_takeover_delay_keeps_running_while_the_waiting_node_is_off(gone_s: int) -> None:
-    sim = boot_pair(300 * SECOND)
+    sim = boot_pair(30 * SECOND)  # outlasts the reboot and the initdead that follows it
     sim.power_off(0)
     lost_ns = sim.now
-    sim.run(100)
+    sim.run(5)
     if gone_s:
         sim.power_off(1)
         sim.run(gone_s)
         sim.boot(1)
-    sim.until(lambda: sim.vip_owners() == (1,), seconds=300)
-    assert 300 <= (sim.now - lost_ns) / SECOND <= 303
+    sim.until(lambda: sim.vip_owners() == (1,), seconds=30)
+    assert 30 <= (sim.now - lost_ns) / SECOND <= 33
 
 
 def test_planned_moves_and_stops_do_not_wait() -> None:
@@ -101,7 +101,7 @@ def test_node_that_reboots_alone_does_not_take_over_a_manual_group() -> None:
     sim.power_off(1)
     sim.run(1)
     sim.boot(1)
-    sim.run(200)
+    sim.run(30)  # more than twice initdead
     assert sim.vip_owners() == ()
     sim.boot(0)
     sim.until(lambda: sim.vip_owners() == (0,), seconds=10)

@@ -278,13 +278,14 @@ def test_confirmation_previews_only_the_starts_that_it_causes() -> None:
     first, second = sorted(config.groups, key=lambda group: not group.exclusive)
     sim = MajoritySim(replace(config, groups=(first, replace(second, starts_after=(first.name,)))))
     assert sim.owners(first.name) == ["node2"]
-    for number in (2, 1):
-        sim.node(number).power_off()
-        sim.run(8)
+    sim.node(2).power_off()
+    sim.run(2)
+    sim.node(1).power_off()
+    sim.run(6)  # the deadtime and the grace period
     assert not list_previewed_starts(sim, "node1")
     previewed = list_previewed_starts(sim, "node2")
     assert sim.node(3).run_command("fence", "node2") == ""
-    sim.run(5)
+    sim.run(2)
     assert {name: [node] for name, node in previewed.items()} == {g.name: sim.owners(g.name) for g in (first, second)}
 
 

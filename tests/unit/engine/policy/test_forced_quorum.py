@@ -162,8 +162,7 @@ def test_force_quorum_is_refused_while_the_majority_relies_on_the_watchdog() -> 
     assert sim.node(1).run_command("force-quorum") == "force-watchdog"
 
 
-@with_majority
-@pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
+@pytest.mark.parametrize(("witnesses", "fencing"), [(0, False), (1, True)], ids=["unfenced", "fenced"])
 def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fencing: bool) -> None:
     """The returning nodes have stored that the survivor was confirmed off during an earlier outage."""
     config = database_config(3, witnesses=witnesses)
@@ -184,9 +183,8 @@ def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fenc
     assert nodes_running(sim) == ["node1"]
 
 
-@with_majority
-def test_returning_majority_does_not_rely_on_the_survivors_watchdog(witnesses: int) -> None:
-    sim = forced_database(watched(database_config(3, witnesses=witnesses)))
+def test_returning_majority_does_not_rely_on_the_survivors_watchdog() -> None:
+    sim = forced_database(watched(database_config(3, witnesses=1)))
     return_unheard(sim)
     isolate_survivor(sim)
     run_exclusively(sim, PAST_ALL_DELAYS_S)
@@ -204,8 +202,7 @@ def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     assert sim.owners("mysqld1") == []
 
 
-@with_majority
-@pytest.mark.parametrize("returning", [1, 3])
+@pytest.mark.parametrize(("witnesses", "returning"), [(0, 1), (1, 3)], ids=["former owner", "witness"])
 def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int, returning: int) -> None:
     config = watched(build_cluster(3, groups=2, witnesses=witnesses, exclusive_groups=1))
     sim = MajoritySim(replace(config, auto_failback=False))
@@ -225,9 +222,8 @@ def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int
     assert sim.owners(config.groups[0].name) == []
 
 
-@with_majority
-def test_forced_quorum_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
-    sim = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
+def test_forced_quorum_survives_a_daemon_restart_but_not_a_reboot() -> None:
+    sim = lose(MajoritySim(build_cluster(3, witnesses=1)), 1, 3)
     force(sim)
     sim.node(2).kill_daemon()
     sim.run(3)

@@ -19,7 +19,10 @@ from tests.support.sim.configs import build_cluster, with_constraint
 from tests.support.sim.health_observer import status_of
 
 WITNESS, THREE = pytest.param((3, 1), id="two and a witness"), pytest.param((3, 0), id="three nodes")
-every_topology = pytest.mark.parametrize("topology", [pytest.param((2, 0), id="two nodes"), WITNESS, THREE])
+PAIR = pytest.param((2, 0), id="two nodes")
+every_topology = pytest.mark.parametrize("topology", [PAIR, WITNESS, THREE])
+# A witness is never a candidate, so three servers are the harder case of placement by a majority.
+both_modes = pytest.mark.parametrize("topology", [PAIR, THREE])
 Topology = tuple[int, int]  # nodes, and how many of them are witnesses
 GROUP, SERVICE = "httpd0", ("httpd0", "httpd")
 CHECK = CheckDef("web", CheckKind.TCP, "127.0.0.1:80", 200 * MS, 200 * MS)
@@ -64,7 +67,7 @@ def health_of(sim: MajoritySim, number: int) -> tuple[str, set[str]]:
     return evaluate_health(status).state, {alarm.code for alarm in status.alarms}
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("all_fail", AllFail)
 def test_group_follows_the_only_healthy_node_without_delay(topology: Topology, all_fail: AllFail) -> None:
     """Failback damping, the hold-off after a release and a failback delay must not hold it back."""
@@ -75,7 +78,7 @@ def test_group_follows_the_only_healthy_node_without_delay(topology: Topology, a
     assert not any(engine_of(sim, number).state.groups[GROUP].lifecycle.failed for number in (1, 2))
 
 
-@every_topology
+@both_modes
 @pytest.mark.system
 def test_suspended_failback_does_not_keep_the_group_on_an_unhealthy_node(topology: Topology) -> None:
     sim = start(topology, 3)
@@ -88,7 +91,7 @@ def test_suspended_failback_does_not_keep_the_group_on_an_unhealthy_node(topolog
     assert owners_after(sim, 2, 3) == ["node1"]
 
 
-@every_topology
+@both_modes
 @pytest.mark.system
 def test_failback_waits_until_the_node_has_passed_for_the_whole_delay(topology: Topology) -> None:
     sim = start(topology, failback_delay_ns=3 * SECOND)
@@ -97,7 +100,7 @@ def test_failback_waits_until_the_node_has_passed_for_the_whole_delay(topology: 
     assert owners_after(sim, seconds=0.7) == ["node1"]
 
 
-@every_topology
+@both_modes
 @pytest.mark.system
 def test_unhealthy_owner_hands_over_despite_a_pin(topology: Topology) -> None:
     sim = start(topology, failback=False)
@@ -166,7 +169,7 @@ def test_stop_applies_under_forced_quorum() -> None:
     assert owners_after(sim, 3) == []
 
 
-@every_topology
+@both_modes
 @pytest.mark.system
 def test_end_of_a_shared_fault_does_not_move_the_group(topology: Topology) -> None:
     sim = start(topology, 3)
@@ -183,8 +186,7 @@ def test_shared_fault_does_not_restart_an_exclusive_group(topology: Topology) ->
     assert owners_after(sim, 1, seconds=1.5) == ["node2"]
 
 
-@every_topology
-@pytest.mark.parametrize("exclusive", [False, True])
+@pytest.mark.parametrize(("topology", "exclusive"), [((2, 0), False), ((2, 0), True), ((3, 1), False), ((3, 0), True)])
 @pytest.mark.parametrize(
     ("all_fail", "failing", "expected"),
     [
@@ -209,7 +211,7 @@ def test_cold_start_waits_for_the_slower_first_result(
     assert (sim.owners(), sim.checker.counts["group-started"]) == (expected, len(expected))
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("all_fail", AllFail)
 @pytest.mark.system
 def test_cold_start_does_not_wait_forever_for_a_result(topology: Topology, all_fail: AllFail) -> None:
@@ -218,7 +220,7 @@ def test_cold_start_does_not_wait_forever_for_a_result(topology: Topology, all_f
     assert sim.owners() == ["node2"]
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("all_fail", AllFail)
 @pytest.mark.system
 def test_owner_keeps_the_group_without_a_result(topology: Topology, all_fail: AllFail) -> None:
@@ -236,7 +238,7 @@ def test_owner_keeps_the_group_without_a_result(topology: Topology, all_fail: Al
     assert health_of(sim, 2)[0] != "ok"
 
 
-@pytest.mark.parametrize("topology", [pytest.param((2, 0), id="two nodes"), WITNESS])
+@pytest.mark.parametrize("topology", [PAIR, WITNESS])
 @pytest.mark.parametrize("all_fail", AllFail)
 @pytest.mark.parametrize("found", [False, True])
 def test_found_address_is_restored_before_the_first_result(topology: Topology, all_fail: AllFail, found: bool) -> None:
@@ -266,7 +268,7 @@ def test_every_node_reports_failing_checks(topology: Topology) -> None:
     assert [health_of(sim, number) for number in numbers] == [("ok", set())] * len(numbers)
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("kind", ["never_with", "runs_with"])
 @pytest.mark.system
 def test_constraints_neither_strand_nor_bounce_the_group(topology: Topology, kind: str) -> None:
@@ -287,7 +289,7 @@ def start_with_resource_check(topology: Topology, on_fail: OnFail = OnFail.RESTA
     return start(topology, checks=(), resources=(address, service))
 
 
-@every_topology
+@both_modes
 def test_failing_resource_check_restarts_the_resource_and_then_moves_the_group(topology: Topology) -> None:
     sim = start_with_resource_check(topology)
     assert (owners_after(sim, 1), sim.checker.counts["resource-failed"]) == (["node1"], 1)
@@ -323,7 +325,7 @@ def test_resource_check_that_fails_while_a_later_resource_starts_is_not_lost() -
     assert sim.checker.counts["resource-failed"] == 1
 
 
-@every_topology
+@both_modes
 def test_stop_applies_when_it_is_configured_while_every_node_fails(topology: Topology) -> None:
     """The owner reloads first, and must not restart the group under the `all_fail: keep` that its peers still have."""
     sim = start(topology, 1, 2, 3)

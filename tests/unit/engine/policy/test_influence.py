@@ -13,6 +13,7 @@ from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import build_cluster, with_fence_devices
 from tests.support.sim.placement_cases import get_engine
 
@@ -88,12 +89,17 @@ class ColocatedGroups:
         return plans[0]
 
 
+@cached_state
+def boot_groups(nodes: int, witnesses: int) -> ColocatedGroups:
+    return ColocatedGroups(nodes, witnesses)
+
+
 @pytest.fixture(
     params=[(2, 0), pytest.param((3, 1), marks=pytest.mark.slow), pytest.param((3, 0), marks=pytest.mark.slow)],
     ids=["pair", "witness", "three"],
 )
 def sim(request: pytest.FixtureRequest) -> ColocatedGroups:
-    return ColocatedGroups(*request.param)
+    return boot_groups(*request.param)
 
 
 @every_failure

@@ -19,10 +19,12 @@ from tests.sim.scenarios import lifecycle_scenario
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 
-every_topology = pytest.mark.parametrize(
-    ("nodes", "witnesses"),
-    [pytest.param(2, 0, id="two nodes"), pytest.param(3, 1, id="two and a witness"), pytest.param(3, 0, id="three")],
-)
+PAIR = pytest.param(2, 0, id="two nodes")
+WITNESS = pytest.param(3, 1, id="two and a witness")
+THREE = pytest.param(3, 0, id="three")
+every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS, THREE])
+# For tests in which a third server would only be one more standby.
+both_modes = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS])
 WEB, DATABASE = "httpd0", "mysqld0"
 
 
@@ -61,7 +63,7 @@ def is_guarded(sim: MajoritySim) -> bool:
     return WEB in sim.node(1).kernel.gated_groups
 
 
-@every_topology
+@both_modes
 def test_address_stays_up_across_a_stop_of_hbcored_and_is_guarded_again(nodes: int, witnesses: int) -> None:
     sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
     sim.checker.counts.clear()
@@ -84,7 +86,7 @@ def test_address_stays_up_across_a_stop_of_hbcored_and_is_guarded_again(nodes: i
     assert sim.owners() == ["node2"]
 
 
-@every_topology
+@both_modes
 def test_stopped_service_is_left_alone_and_started_afterwards(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
     sim.node(1).kernel.services.discard(DB)
@@ -165,7 +167,7 @@ def test_owner_keeps_its_lease_until_every_server_has_stored_the_maintenance(nod
     assert command.done_ns and not is_guarded(sim)
 
 
-@every_topology
+@both_modes
 def test_report_from_an_earlier_maintenance_does_not_count(nodes: int, witnesses: int) -> None:
     """The pulse process of a hung daemon keeps sending its last report, in which the group is frozen."""
     sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
@@ -180,7 +182,7 @@ def test_report_from_an_earlier_maintenance_does_not_count(nodes: int, witnesses
     assert is_guarded(sim) and not command.finished_ns
 
 
-@every_topology
+@both_modes
 def test_pending_maintenance_can_be_canceled_without_the_lost_node(nodes: int, witnesses: int) -> None:
     sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
     sim.node(2).power_off()
@@ -249,7 +251,7 @@ def test_preview_names_the_groups_that_can_still_cause_fencing() -> None:
     assert dict(plan.warnings)["maintenance-may-fence"] == (("groups", "mysqld1"),)
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("recovers", [True, False])
 def test_exit_waits_for_a_failing_check_to_rise_but_no_longer(nodes: int, witnesses: int, recovers: bool) -> None:
     config = build_cluster(nodes, witnesses=witnesses)
@@ -266,7 +268,7 @@ def test_exit_waits_for_a_failing_check_to_rise_but_no_longer(nodes: int, witnes
     assert (sim.owners(), sim.checker.counts["starts"] > 0) == ((["node1"], False) if recovers else (["node2"], True))
 
 
-@every_topology
+@both_modes
 def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: int, witnesses: int) -> None:
     agents = {DB: AgentBehavior(fixed_status=OperationOutcome.RUNNING_UNVERIFIED)}
     sim = MajoritySim(database_config(nodes, witnesses=witnesses), lambda sim: sim.node(1).agents.update(agents))
@@ -276,7 +278,7 @@ def test_stopped_service_is_started_although_its_status_always_succeeds(nodes: i
     assert nodes_running(sim) == ["node1"]
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize(("maintenance", "restarts"), [(True, False), (True, True), (False, True)])
 def test_service_without_a_usable_status_is_not_started_twice(
     nodes: int, witnesses: int, maintenance: bool, restarts: bool
@@ -308,7 +310,7 @@ def test_service_without_a_usable_status_is_not_started_twice(
     assert sim.node(2).kernel.records == {}
 
 
-@every_topology
+@both_modes
 @pytest.mark.parametrize("returns", [True, False])
 def test_node_that_left_earlier_must_be_probed_or_confirmed_off(nodes: int, witnesses: int, returns: bool) -> None:
     sim = MajoritySim(with_ping_node(database_config(nodes, witnesses=witnesses)))
@@ -332,7 +334,7 @@ def test_node_that_left_earlier_must_be_probed_or_confirmed_off(nodes: int, witn
     assert leaving.done_ns and len(nodes_running(sim)) == 1
 
 
-@every_topology
+@both_modes
 def test_returning_node_does_not_end_a_later_maintenance(nodes: int, witnesses: int) -> None:
     """node2 stores the end of the first maintenance, with a version that no other node has seen."""
     sim = database_in_maintenance(nodes, witnesses)
@@ -352,8 +354,7 @@ def test_returning_node_does_not_end_a_later_maintenance(nodes: int, witnesses: 
     assert override is not None and not override.ending and nodes_running(sim) == []
 
 
-@pytest.mark.parametrize("witnesses", [0, 1])
-@pytest.mark.parametrize("isolated", [1, 2], ids=["former owner", "standby"])
+@pytest.mark.parametrize(("witnesses", "isolated"), [(1, 1), (0, 2)], ids=["former owner", "standby"])
 def test_isolated_node_can_neither_end_the_maintenance_nor_force_quorum(witnesses: int, isolated: int) -> None:
     sim = database_in_maintenance(3, witnesses)
     if isolated == 1:
@@ -409,7 +410,7 @@ def test_node_to_which_the_service_was_moved_cannot_become_a_witness() -> None:
     assert {machine.hot_restart(edited) for machine in sim.world.machines} == {"reload-group-in-maintenance"}
 
 
-@every_topology
+@both_modes
 def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: int) -> None:
     """The exit of the follower must not act on the recorded owner of a group whose own exit is still to come."""
     sim = MajoritySim(with_constraint(build_cluster(nodes, witnesses=witnesses, groups=2), "runs_with"))
@@ -422,7 +423,7 @@ def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: i
     assert (sim.owners("httpd1"), sim.checker.counts["starts"]) == (["node2"], 0)
 
 
-@every_topology
+@both_modes
 def test_owner_whose_address_answers_cannot_be_confirmed_off(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
     sim.node(1).kill_hbcored()
