@@ -40,6 +40,8 @@ from tests.support.tui.memory_cluster import (
 )
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
+pytestmark = pytest.mark.usefixtures("blank_behind_dialogs")
+
 GROUP = "192.168.100.100"
 GROUP_ROW, NODE1_ROW, NODE2_ROW = f"group:{GROUP}", f"node:{NODE1}", f"node:{NODE2}"
 INTERCEPTED_KEYS = {"ctrl+a", "ctrl+b", "ctrl+d", "ctrl+k", "ctrl+s", "ctrl+space", "ctrl+o", "f10", "f11"}
