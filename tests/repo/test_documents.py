@@ -11,11 +11,11 @@ import pytest
 
 from tests.support.paths import ROOT
 
-TESTS = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
 SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
 DESIGN_DOCUMENTS = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
 
 
+@cache
 def project_files() -> list[Path]:
     """Return the project's Python and Markdown files, without third-party data (tests/data) and tool output."""
     code = [
@@ -40,22 +40,33 @@ def test_documents_and_their_sections_exist() -> None:
     names = {path.name for path in project_files()}
     missing = []
     for path in project_files():
-        for name, section in re.findall(r"([\w.-]+\.md)\b(?: (\d+)\b)?", path.read_text()):
+        lines = [line for line in path.read_text().splitlines() if ".md" in line]  # the pattern is slow
+        for name, section in re.findall(r"([\w.-]+\.md)\b(?: (\d+)\b)?", "\n".join(lines)):
             if name not in names or (name == "safety.md" and section and section not in SECTIONS):
                 missing.append(f"{path.relative_to(ROOT)}: {name} {section}")
     assert missing == []
+
+
+@cache
+def _test_names() -> set[str]:
+    """Return the names of all test modules and test functions."""
+    names = set()
+    for module in (ROOT / "tests").rglob("test_*.py"):
+        names.add(module.stem)
+        names.update(re.findall(r"def (test_\w+)\(", module.read_text()))
+    return names
 
 
 @pytest.mark.parametrize("path", DESIGN_DOCUMENTS, ids=lambda path: path.name)
 def test_tests_and_stories_cited_by_design_documents_exist(path: Path) -> None:
     text = path.read_text()
     cited = set(re.findall(r"\btest_\w*[a-z0-9]\b(?!\.\.\.)", text))
-    files = {module.stem for module in (ROOT / "tests").rglob("test_*.py")}
-    assert sorted(name for name in cited if f"def {name}(" not in TESTS and name not in files) == []
+    assert sorted(cited - _test_names()) == []
     stories = set(re.findall(r"\bstory (\w+)", text))
     assert sorted(name for name in stories if not list((ROOT / "tests/sim/stories").glob(f"{name}.*"))) == []
 
 
+@cache
 def _defined_names(path: Path) -> set[str]:
     """Return the functions, classes, methods and constants that a file defines."""
     names = set()

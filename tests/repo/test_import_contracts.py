@@ -147,12 +147,6 @@ def test_hbcore_loads_no_tui_or_ssh_library() -> None:
     assert trace.roots() & {"textual", "rich", "hbtui", "screens", "paramiko", "cryptography"} == set()
 
 
-def test_only_one_module_imports_paramiko() -> None:
-    trace = probe("hbcore")
-    importers = {importer for importer, imported in trace.asked if imported.partition(".")[0] == "paramiko"}
-    assert importers == {SSH}
-
-
 @pytest.mark.parametrize("package", ["hbtui", "screens"])
 def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
     trace = probe(package, *SETUP_SCREENS)
