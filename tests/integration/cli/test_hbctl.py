@@ -25,6 +25,7 @@ from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.server.server import ApiServer
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.memory_backend import FakeBackend, sample_status
+from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
 __all__ = ["runtime", "served"]  # fixtures
@@ -60,7 +61,7 @@ def test_global_options_are_accepted_before_and_after_the_command(served: Server
     assert json.loads(served.hbctl(*words).stdout)["cluster"] == "web"
     elsewhere = {**served.env, "HBCORE_RUNTIME": "/nowhere"}
     for line in (["--socket", str(served.server.path), *words], [*words, "--socket", str(served.server.path)]):
-        assert subprocess.run([*HBCTL, *line], env=elsewhere, capture_output=True, check=False).returncode == 0
+        assert run_module("hbcore.cli.hbctl", line, env=elsewhere).returncode == 0
 
 
 def test_status_imports_no_slow_modules(served: ServerThread) -> None:
@@ -303,7 +304,7 @@ def test_refused_command_exits_1(served: ServerThread) -> None:
 def test_missing_daemon_exits_3(runtime: Path) -> None:
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     for words in (["status"], ["events", "--follow"], ["standby"], ["stdio"]):
-        result = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
+        result = run_module("hbcore.cli.hbctl", words, env=env)
         assert result.returncode == 3 and "hbcored is not running" in result.stderr
     result = subprocess.run([*HBCTL, "status", "--json"], env=env, capture_output=True, text=True, check=False)
     assert result.returncode == 3 and json.loads(result.stdout)["error"]["code"] == "no-daemon"

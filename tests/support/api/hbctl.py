@@ -73,4 +73,4 @@ def served(runtime: Path) -> Iterator[ServerThread]:
 
 
 def hbctl(*args: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*HBCTL, *args], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    return run_module("hbcore.cli.hbctl", args)

@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 from typing import Any
 
+import apprise
 import pytest
 
 from hbcore.admin import dispatch, fence_metadata
@@ -210,6 +211,7 @@ def test_agents_are_listed_and_described_without_deprecated_parameters(place: Pa
 
 
 def test_alert_url_is_stored_only_in_a_private_file(place: Path) -> None:
+    apprise.Apprise.instantiate("json://localhost")  # otherwise each forked hbctl loads all plugins again
     url = "http://127.0.0.1:9/secrecy"
     for line in (f"alert add {url}", f"alert add ops {url}", f"alert remove {url}"):
         assert hbctl(place, line)[0] == 2

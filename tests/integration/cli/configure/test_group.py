@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -16,8 +18,7 @@ from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import MAX_VERSIONS, VERSIONED_FILES, VersionStore
 from hbcore.host.storage.secret_files import write_secret
 from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
-from tests.support.forking import run_module
-from tests.support.paths import ROOT
+from tests.support.forking import run_forked, run_module
 
 SHOP = ("192.168.100.110/24/eth0", "Filesystem::/dev/sdb1::/srv::ext4", "ocf:heartbeat:mysql::datadir=/srv/mysql")
 
@@ -219,24 +220,27 @@ def test_symlinked_file_keeps_its_link_and_mode(place: Path) -> None:
 
 
 # Exits abruptly, as if by SIGKILL, after N steps that change the disk. Arguments: directory, N.
-CRASHING_COMMIT = """
-import os, sys
-from pathlib import Path
-from hbcore.config.load import load_config
-from hbcore.host.storage.config_versions import VersionStore
-left = int(sys.argv[2])
-def step(event, args):
-    global left
-    if event in ("os.mkdir", "os.rename", "os.remove") or event == "open" and args[2] & os.O_CREAT:
-        left -= 1
-        if left < 0:
-            os._exit(137)
-versions = VersionStore(Path(sys.argv[1]))
-before = versions.read_files()
-after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
-sys.addaudithook(step)
-versions.commit([versions.read_committed().derive(after, 1.0)], before)
-"""
+
+
+def commit_with_crash(place: Path, steps: int) -> int:
+    """Commit in a process that dies after `steps` changes to the file system, and return its exit status."""
+
+    def count_step(event: str, args: tuple[Any, ...]) -> None:
+        nonlocal steps
+        creates_file = event == "open" and args[2] & os.O_CREAT
+        if creates_file or event in ("os.mkdir", "os.rename", "os.remove"):
+            steps -= 1
+            if steps < 0:
+                os._exit(137)
+
+    def commit() -> None:
+        versions = VersionStore(place)
+        before = versions.read_files()
+        after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
+        sys.addaudithook(count_step)
+        versions.commit([versions.read_committed().derive(after, 1.0)], before)
+
+    return run_forked(commit)
 
 
 def test_commit_killed_at_any_step_is_atomic(place: Path) -> None:
@@ -249,9 +253,7 @@ def test_commit_killed_at_any_step_is_atomic(place: Path) -> None:
         for name, data in before.items():
             assert data is not None
             (place / name).write_bytes(data)
-        code = subprocess.run(
-            [sys.executable, "-c", CRASHING_COMMIT, str(place), str(steps)], cwd=ROOT, check=False
-        ).returncode
+        code = commit_with_crash(place, steps)
         versions = VersionStore(place)
         versions.complete_pending()
         outcomes.append(versions.read_files())
@@ -264,7 +266,7 @@ def test_commit_killed_at_any_step_is_atomic(place: Path) -> None:
 
 def test_manual_edit_during_an_interrupted_commit_is_preserved(place: Path) -> None:
     for steps in range(100):
-        subprocess.run([sys.executable, "-c", CRASHING_COMMIT, str(place), str(steps)], cwd=ROOT, check=False)
+        commit_with_crash(place, steps)
         if (place / ".versions/next").exists():
             break
     (place / "haresources").write_text("mine")

@@ -272,8 +272,10 @@ def test_unguarded_non_exclusive_group_overlaps_only_if_its_address_does(tmp_pat
 
 def test_passing_plan_is_not_shrunk(tmp_path: Path) -> None:
     plan = draw_plan(1, write_and_load(tmp_path, BASE))
-    assert plan.faults and run_plan(plan).passed
-    assert shrink_plan(plan) == plan
+    attempts: list[int] = []
+    assert plan.faults
+    assert shrink_plan(plan, on_progress=attempts.append) == plan
+    assert attempts == [], "the plan passes, so no simpler one is tried"
 
 
 # -- running on a production node --------------------------------------------------------------------------------------
