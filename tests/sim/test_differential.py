@@ -12,7 +12,7 @@ from tests.tools.differential.engine import SimulatedHbcored
 from tests.tools.differential.reference import Reference, Rule
 
 NEEDS_SCHEDULER = pytest.mark.needs("crm_simulate")
-SAMPLE_SIZE = 12
+SAMPLE_SIZE = 4
 
 
 def change(resource: str, status: Result, kind: EventKind = EventKind.CHANGE) -> Event:

@@ -16,18 +16,18 @@ from tests.sim.scenarios import membership_scenario, random_cluster
 from tests.support.sim.configs import build_cluster
 
 
-@pytest.mark.parametrize("runs", [1, pytest.param(6, marks=pytest.mark.system)])
+@pytest.mark.parametrize("seeds", [(0,), pytest.param((3, 4), marks=pytest.mark.system)], ids=str)
 @pytest.mark.parametrize("play", [random_cluster.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
 def test_majority_cluster_keeps_a_single_owner_under_random_faults(
-    play: Callable[[int], MajorityRunResult], runs: int
+    play: Callable[[int], MajorityRunResult], seeds: tuple[int, ...]
 ) -> None:
     """The "changes" variant also adds and removes nodes.
 
-    `python -m tests.sim SEED --majority` replays one run.
+    `python -m tests.sim SEED --majority` replays one run. test_split_brain.py checks seeds 1 and 2 of "many".
     """
     counts = Counter[str]()
     violations = list[str]()
-    for result in map(play, range(runs)):
+    for result in map(play, seeds):
         counts += result.counts
         violations += [f"seed {result.seed}, {result.nodes} nodes: {violation}" for violation in result.violations[:1]]
     assert violations == []

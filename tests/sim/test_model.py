@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 from collections import defaultdict
 from collections.abc import Callable
+from itertools import product
 
 import pytest
 from msgspec.structs import replace
@@ -75,16 +76,17 @@ CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 
 
 @pytest.mark.system
-def test_three_cuts_split_a_non_exclusive_group_in_gap_h2() -> None:
+def test_three_cuts_split_a_non_exclusive_group_in_gap_h2(asked: dict[object, TransitionCache]) -> None:
     """All direct paths are cut while both nodes still reach the ping node."""
-    result = replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS).search()
+    run = replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS)
+    result = run.search(asked[run.family])
     assert {f.gap for f in result.findings} == {"H2"}, format_findings(result)
 
 
 @pytest.mark.system
-def test_partition_without_ping_node_splits_the_group_in_gap_h3() -> None:
+def test_partition_without_ping_node_splits_the_group_in_gap_h3(asked: dict[object, TransitionCache]) -> None:
     for run in build_specs("non-exclusive", 2, 0, has_ping_node=False):
-        result = run.search()
+        result = run.search(asked[run.family])
         assert {f.gap for f in result.findings} == {"H3"}, format_findings(result)
 
 
@@ -136,6 +138,15 @@ def disable_gate(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 CUTS_AND_REPAIRS = CUTS | {"heal wire A>B", "heal wire B>A"}
+# A mutant needs only one counterexample, which a search of all faults would find too, but much later.
+ISOLATION_SEARCH = SearchSpec(
+    "T3b",
+    "non-exclusive",
+    2,
+    0,
+    allowed=frozenset({"break management switch", "break interface A", "break interface B"}),
+)
+FROZEN_OWNER_SEARCH = SearchSpec("T1", "non-exclusive", 2, 0, allowed=frozenset({"freeze A", "break interface A"}))
 MUTANTS = {
     "no O2": (
         remove_rows("O2"),
@@ -145,12 +156,12 @@ MUTANTS = {
     "no O3": (remove_rows("O3"), SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "no O4": (remove_rows("O4"), SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "no S4": (ignore_connectivity, SearchSpec("T2", "non-exclusive", 1, 0), "outage"),
-    "no S6": (remove_rows("S6"), SearchSpec("T3b", "non-exclusive", 2, 0), "two-apart"),
+    "no S6": (remove_rows("S6"), ISOLATION_SEARCH, "two-apart"),
     "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
     "S5 waits": (disable_claims, SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "taken back at once": (disable_release_hold_off, UNHEARD_RELEASE_SEARCH, "restless"),
-    "lease without end": (disable_lease_expiry, SearchSpec("T3b", "non-exclusive", 2, 0), "two-apart"),
-    "gate always open": (disable_gate, SearchSpec("T1", "non-exclusive", 2, 0), "two-apart"),
+    "lease without end": (disable_lease_expiry, ISOLATION_SEARCH, "two-apart"),
+    "gate always open": (disable_gate, FROZEN_OWNER_SEARCH, "two-apart"),
 }
 
 
@@ -274,15 +285,21 @@ REPLAYED_SEARCHES = [
     ],
     ids=[run.name for run, _ in REPLAYED_SEARCHES],
 )
-def test_path_to_each_protection_gap_causes_two_owners_in_the_simulator(run: SearchSpec, holes: set[str]) -> None:
+def test_path_to_each_protection_gap_causes_two_owners_in_the_simulator(
+    run: SearchSpec, holes: set[str], asked: dict[object, TransitionCache]
+) -> None:
     """Each path is tried at ten offsets, because one tick of the model covers a whole heartbeat interval.
 
     The last event is also tried one tick earlier: an urgent heartbeat arrives immediately in the simulator, but in the
     next tick in the model.
     """
-    splits = [f for f in run.search().findings if f.verdict.startswith("two")]
+    splits = [f for f in run.search(asked[run.family]).findings if f.verdict.startswith("two")]
     timings = [(early, tenth) for early in (0, 1) for tenth in range(10)]
-    assert {f.gap for f in splits if any(_causes_excused_overlap(run, f, *moment) for moment in timings)} == holes
+    confirmed = set[str]()
+    for moment, finding in product(timings, splits):
+        if finding.gap not in confirmed and _causes_excused_overlap(run, finding, *moment):
+            confirmed.add(finding.gap)
+    assert confirmed == holes
 
 
 def _causes_excused_overlap(run: SearchSpec, finding: Finding, early: int, tenth: int) -> bool:

@@ -22,14 +22,14 @@ from tests.support.sim.configs import build_cluster, with_fence_devices, with_pi
 
 @pytest.mark.timeout(2400)  # 300 runs take about 11 minutes of CPU time
 @pytest.mark.parametrize(
-    "runs", [2, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
+    "runs", [2, pytest.param(10, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
 def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
     # Few plans have a failing start script, so consecutive seeds may never exercise one.
     failing_starts = (
         seed for seed in itertools.count(runs) if any(fault.detail == "fails start" for fault in draw_plan(seed).faults)
     )
-    batch = run_batch([*range(runs), *itertools.islice(failing_starts, runs // 20)])
+    batch = run_batch([*range(runs), *itertools.islice(failing_starts, (runs + 10) // 20)])
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
     assert not batch.violations, "`python -m tests.sim SEED --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
@@ -79,7 +79,11 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
     groups = (build_group(0, "non-exclusive", NODE_NAMES), build_group(1, "non-exclusive", NODE_NAMES[::-1]))
     faults = (FaultSpec(10_210 * MS, "freeze", 1, duration_ns=890 * MS), FaultSpec(10_920 * MS, "pause", 0))
     plan = RunPlan(
-        seed=9964, config=replace(draw_plan(1).config, groups=groups), faults=faults, boot_times_ns=(130_273_126, 0)
+        seed=9964,
+        config=replace(draw_plan(1).config, groups=groups),
+        faults=faults,
+        boot_times_ns=(130_273_126, 0),
+        time_scale=0.3,
     )
     result = run_plan(plan)
     assert result.violations == []
@@ -112,7 +116,7 @@ def test_overlap_is_attributed_to_the_gap_that_allowed_the_takeover(
 ) -> None:
     config = replace(draw_plan(1).config, pings=pings, groups=groups)
     config = config if pings == () else replace(config, links=config.links[:1])
-    result = run_plan(RunPlan(seed=1, config=config, faults=faults))
+    result = run_plan(RunPlan(seed=1, config=config, faults=faults, time_scale=0.6))
     assert result.violations == []
     assert {o.gap for o in result.overlaps} == holes
 

@@ -7,6 +7,8 @@ import pytest
 from hbcore.engine.policy import health
 from tests.sim.scenarios.lifecycle_scenario import run_seed
 
+pytestmark = pytest.mark.slow  # these long runs test the checker, not the product
+
 RELOAD_SEED = 1152  # all nodes reload while the owner of an exclusive group waits to rule out a shared fault
 
 

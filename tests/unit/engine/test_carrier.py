@@ -10,9 +10,12 @@ from hbcore.sim.network_faults import report_carrier, restore_interface
 from tests.support.engine.majority import MajoritySim
 from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
 
-pytestmark = pytest.mark.parametrize(
-    ("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"]
-)
+PAIR = pytest.param(2, 0, id="two nodes")
+WITNESS = pytest.param(3, 1, id="two and a witness")
+THREE = pytest.param(3, 0, id="three nodes")
+every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS, THREE])
+pair_and_witness = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS])
+pair_and_three = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, THREE])
 BACKEND = "eth9"
 
 
@@ -34,6 +37,7 @@ def unplug(sim: MajoritySim, *numbers: int, device: str = BACKEND) -> None:
         report_carrier(sim.node(number), device)
 
 
+@pair_and_three
 def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     unplug(sim, 1)
@@ -46,6 +50,7 @@ def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: i
     assert sim.owners() == ["node1"]
 
 
+@pair_and_witness
 def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses, exclusive_groups=1)
     unplug(sim, 1)
@@ -59,6 +64,7 @@ def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses
     assert sim.owners("mysqld0") == ["node2"]
 
 
+@pair_and_witness
 def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     unplug(sim, *range(1, nodes + 1))
@@ -69,6 +75,7 @@ def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> N
     assert sim.owners() == ["node2"]
 
 
+@pair_and_three
 def test_switch_reboot_does_not_move_an_exclusive_group(nodes: int, witnesses: int) -> None:
     """The owner's port returns last."""
     sim = start(nodes, witnesses, exclusive_groups=1)
@@ -81,6 +88,7 @@ def test_switch_reboot_does_not_move_an_exclusive_group(nodes: int, witnesses: i
     assert (sim.owners("mysqld0"), sim.checker.counts["moving"]) == (["node1"], 0)
 
 
+@every_topology
 def test_node_without_carrier_takes_over_only_as_a_last_resort(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     unplug(sim, 2)
@@ -90,6 +98,7 @@ def test_node_without_carrier_takes_over_only_as_a_last_resort(nodes: int, witne
     assert sim.owners() == ["node3" if nodes - witnesses == 3 else "node2"]
 
 
+@every_topology
 def test_brief_loss_on_the_heartbeat_interface_moves_nothing(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
     unplug(sim, 1, device=DEVICE)

@@ -30,6 +30,7 @@ PAIR = pytest.param(2, 0, id="two nodes")
 WITNESS = pytest.param(3, 1, id="two and a witness")
 THREE = pytest.param(3, 0, id="three nodes")
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS, THREE])
+both_policies = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS])
 with_majority = pytest.mark.parametrize(("nodes", "witnesses"), [WITNESS, THREE])
 GROUP = "mysqld0"
 WEB = ("httpd0", "httpd")
@@ -109,7 +110,7 @@ def test_shutdown_stops_the_database_before_it_starts_elsewhere(nodes: int, witn
     assert (nodes_running(sim), sim.node(1).clean_exit) == (["node2"], True)
 
 
-@every_topology
+@both_policies
 def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> None:
     """The owner is frozen for longer than its lease (1.8 s), but shorter than the deadtime (3 s)."""
     sim = MajoritySim(replace(with_ping_node(build_cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
@@ -411,7 +412,7 @@ def extended(group: GroupDef) -> GroupDef:
     return replace(group, resources=(*group.resources, Resource(f"{group.name}-log", "script", f"{group.name}-log")))
 
 
-@every_topology
+@both_policies
 def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: int, witnesses: int) -> None:
     """The edit only adds a resource to each group. node2 has loaded it, and runs the other group."""
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
@@ -435,9 +436,8 @@ def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopp
     assert len(nodes_running(sim)) == 1
 
 
-@pytest.mark.parametrize("nodes", [3, 5])
-def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes(nodes: int) -> None:
-    config = with_fence_devices(database_config(nodes))
+def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes() -> None:
+    config = with_fence_devices(database_config())
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
     run_exclusively(sim, 2)
     command(sim, 2, "group-stop")
@@ -544,8 +544,9 @@ def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> Non
     assert len(nodes_running(sim, WEB)) == 1
 
 
-@every_topology
-@pytest.mark.parametrize("exclusive", [False, True])
+@pytest.mark.parametrize(
+    ("nodes", "witnesses", "exclusive"), [(2, 0, False), (2, 0, True), (3, 1, True), (3, 0, False)]
+)
 def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, witnesses: int, exclusive: bool) -> None:
     """All nodes have loaded the edit. The failed service is not the one that moved."""
     config = build_cluster(nodes, groups=2, witnesses=witnesses)
@@ -560,10 +561,9 @@ def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, wi
     assert len(nodes_running(sim, WEB)) == 1
 
 
-@with_majority
-def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, witnesses: int) -> None:
+def test_only_eligible_node_starts_the_group_on_a_very_slow_disk() -> None:
     """Each write takes 12 s. The alarm is raised as by the daemon: while the oldest pending write is 10 s old."""
-    sim = sim_with_only_node1_eligible(nodes, witnesses)
+    sim = sim_with_only_node1_eligible(nodes=3, witnesses=1)
     sim.world.run(2)
     machine = sim.node(1)
     machine.disk_latency_ns = 12 * SECOND

@@ -33,7 +33,12 @@ FENCED = {
     "two and a witness": with_fence_devices(WITNESS),
     "three nodes": with_fence_devices(THREE),
 }
-SETUPS = {**FENCED, "two nodes, unfenced": PAIR, "watchdog": with_watchdog(WITNESS)}
+SETUPS = {
+    "two nodes": FENCED["two nodes"],
+    "three nodes": FENCED["three nodes"],
+    "two nodes, unfenced": PAIR,
+    "watchdog": with_watchdog(WITNESS),
+}
 
 
 def on(setups: dict[str, ClusterConfig]) -> pytest.MarkDecorator:

@@ -215,7 +215,11 @@ def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_defi
     cluster.second.kill_daemon()
     cluster.run(1)
     cluster.first.can_boot = False
-    cluster.run(45)
+    for _ in range(45):
+        cluster.run(1)
+        if cluster.hosts("db") == ["node2"]:
+            break
+    cluster.run(5)  # past the deadtime and two monitors
     assert cluster.hosts("db") == ["node2"]
 
 

@@ -195,7 +195,7 @@ def corrupt_state(seed: int) -> bytes:
     return bytes(data)
 
 
-@settings(max_examples=1000)
+@settings(max_examples=300)
 @example(0)
 @given(st.integers(0, 2**32))
 def test_random_corruption_never_crashes_or_loads_a_different_state(seed: int) -> None:

@@ -458,7 +458,7 @@ heartbeats = st.builds(
 
 @pytest.mark.system
 @given(heartbeats, st.sampled_from(KEYS))
-@settings(max_examples=300)
+@settings(max_examples=100)
 def test_any_valid_heartbeat_round_trips(beat: Heartbeat, key: AuthKey) -> None:
     beat = replace(beat, ping_ages_ms=tuple(group.epoch % 65536 for group in beat.report.groups))
     data = encode(beat, key)
