@@ -348,11 +348,13 @@ HBCTL_WITH_BUG = """
 import sys
 from hbcore.cli.hbctl import main
 from hbcore.engine.membership.peer import PeerView
+from hbcore.sim.scenario import RunPlan
 
 def lost_at_ns(peer):  # a node that boots does not wait for initdead, nor anybody for deadtime
     return max(peer.heard_ns or peer.pulse_started_ns, peer.stall_end_ns) + peer.timing.keepalive_ns
 
 PeerView.lost_at_ns = lost_at_ns
+RunPlan.repair_ns = RunPlan.duration_ns = 10 * 10**9  # the bug shows as soon as the nodes have booted
 sys.exit(main(sys.argv[1:]))
 """
 
