@@ -5,7 +5,7 @@
 - Events come from pulse, from the `monitors` that watch the host, from API commands and from the engine's timer.
 - `executor` executes the effects that the engine returns, using `drivers` for the network, fencing and load balancers,
   `state_writer` for persistent state and `hbcore.history.event_log`. Results return to the engine as events.
-- `priority` gives the process real-time scheduling during a takeover.
+- `priority` gives the process real-time scheduling during takeovers and starts.
 - `api` builds the status and serves client requests.
 - `DaemonLoop.load_config` passes a new configuration to all of these.
 - `hot_restart` decides when the daemon may exit in favor of a new hbcored.

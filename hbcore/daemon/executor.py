@@ -180,14 +180,16 @@ class EffectExecutor:
         await self._report_script(result)
 
     async def _report_script(self, result: OperationFinished) -> None:
-        """Report the result of a script or hook to the engine, and late ones one at a time.
+        """Report the result of a script or hook to the engine. Late results are reported one at a time.
 
         Otherwise each retry would queue behind the reports of all the others, and miss its new deadline too.
         """
         if result.outcome is not OperationOutcome.LATE:
             self._step(result)
             return
+        self.active_operations += 1  # a hot restart would mistake the waiting operation for an interrupted one
         async with self._retry_lock:
+            self.active_operations -= 1
             self._boost.renew()
             self._step(result)
             await asyncio.sleep(RETRY_INTERVAL_S)

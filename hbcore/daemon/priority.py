@@ -1,4 +1,4 @@
-"""Give the daemon real-time scheduling while groups change their owner.
+"""Give the daemon real-time scheduling while a group is being taken over or started.
 
 Probe results, claims and starts expire within a few heartbeat intervals, and each stall of the daemon restarts its wait
 for a silent peer. With many groups on an overloaded host, a takeover at normal priority would therefore never finish.
@@ -43,5 +43,9 @@ class PriorityBoost:
 
 
 def _has_silent_owner(state: EngineState, now_ns: int) -> bool:
-    silent = {peer.name for peer in state.peers.values() if peer.is_late(now_ns)}
-    return bool(silent) and any(locate_group(state, group, now_ns) in silent for group in state.groups.values())
+    """True if a group that should fail over is held by a peer that is silent, and not known to be off."""
+    silent = {peer.name for peer in state.peers.values() if peer.is_late(now_ns) and not (peer.left or peer.fenced)}
+    if not silent:
+        return False
+    managed = (group for group in state.groups.values() if state.is_enabled(group.name) and not group.frozen)
+    return any(locate_group(state, group, now_ns) in silent for group in managed)
