@@ -79,6 +79,40 @@ def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
     assert [result.state for result in health_by_node(world)] == ["critical"] * 2
 
 
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_lost_owner_stays_lost_after_a_local_stall(nodes: int) -> None:
+    world = boot_cluster(build_cluster(nodes, exclusive_groups=1))
+    owner, observer = world.machines[:2]
+    world.run(5)
+    owner.power_off()
+    world.run(2)
+    before = health_by_node(world)[0]
+    observer.hang_daemon()
+    world.run(2)
+    observer.resume_daemon()
+    world.run(0.1)
+    after = health_by_node(world)[0]
+    assert after.state == "critical"
+    assert problem_codes(after) == problem_codes(before)
+    owner.boot()
+    world.run(5)
+    assert health_by_node(world)[0].state == "ok"
+
+
+def test_owner_that_fell_silent_during_a_local_stall_is_unknown() -> None:
+    world = start_healthy_cluster(build_cluster(3, exclusive_groups=1))
+    owner, observer = world.machines[:2]
+    observer.freeze()
+    owner.power_off()
+    world.run(2)
+    observer.thaw()
+    world.run(0.2)
+    status = status_of(observer)
+    assert status is not None
+    assert [node.state for node in status.nodes] == ["unknown", "online", "online"]
+    assert status.groups[0].state == "unknown"
+
+
 def test_witness_ignores_ping_nodes() -> None:
     world = start_healthy_cluster(with_ping_node(build_cluster(3, witnesses=1)))
     world.network.pings_cut.add(2)

@@ -144,8 +144,8 @@ def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -
 
 def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: StatusInputs, now_ns: int) -> NodeStatus:
     peer = state.peers.get(name)
-    contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
-    node_state = _get_node_state(state, name, contact)
+    contact = peer.displayed_state(now_ns) if peer is not None else PeerState.TWO_WAY
+    node_state = _get_node_state(state, name, contact, now_ns)
     if peer is None:
         connectivities = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
         failures = sum(m.failures for g in state.groups.values() for m in g.lifecycle.resources)
@@ -201,11 +201,12 @@ def _explain_node(state: EngineState, name: str, node_state: NodeState, contact:
         yield make_message("declared-off", node=name)
 
 
-def _get_node_state(state: EngineState, name: str, contact: PeerState) -> NodeState:
-    mode = state.peers[name].report.mode if name in state.peers else state.mode()
+def _get_node_state(state: EngineState, name: str, contact: PeerState, now_ns: int) -> NodeState:
+    peer = state.peers.get(name)
+    mode = peer.report.mode if peer is not None else state.mode()
     if contact in (PeerState.LOST, PeerState.LEFT):
         return "offline"
-    if contact is PeerState.NEVER_SEEN:
+    if peer is not None and peer.is_report_expired(now_ns):
         return "unknown"
     if mode in (NodeMode.JOINING, NodeMode.REFUSED):
         return "joining"
@@ -379,9 +380,9 @@ def _build_resources(
 
 def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, CheckState]:
     """Return the combined result of the group's checks by node. What a lost node last reported is no longer known."""
-    live = health.list_live_nodes(state, group, now_ns)
+    absent = {name for name, peer in state.peers.items() if peer.left or peer.is_report_expired(now_ns)}
     return {
-        node: health.node_health(state, group, node).value if node in live else "unknown"
+        node: "unknown" if node in absent else health.node_health(state, group, node).value
         for node in group.definition.prefer
     }
 

@@ -149,6 +149,7 @@ class PeerView(Struct):
     last_header: HeartbeatHeader | None = None  # header of the latest heartbeat that this daemon has received
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
+    known_lost_ns: int = 0  # start of the latest local stall before which the peer was already lost
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
     fenced_ns: int = 0  # when that was confirmed
     fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
@@ -255,6 +256,8 @@ class PeerView(Struct):
 
         A series of short stalls extends the wait by at most one more deadtime.
         """
+        if from_ns > self.lost_at_ns():
+            self.known_lost_ns = from_ns
         if not self.first_stall_end_ns or to_ns - from_ns >= self.timing.deadtime_ns:
             self.first_stall_end_ns = to_ns
         self.stall_end_ns = min(to_ns, self.first_stall_end_ns + self.timing.deadtime_ns)
@@ -339,6 +342,21 @@ class PeerView(Struct):
         if now_ns - self.two_way_ns < self.lease.lease_ns:
             return PeerState.TWO_WAY
         return PeerState.ONE_WAY
+
+    def displayed_state(self, now_ns: int) -> PeerState:
+        """Return the state for status and alarms, in which a lost peer stays lost until it is heard again.
+
+        Decisions must use `state`, which waits another deadtime after a local stall: the peer may have returned.
+        """
+        if self.known_lost_ns > self.heard_ns and not self.left:
+            return PeerState.LOST
+        return self.state(now_ns)
+
+    def is_report_expired(self, now_ns: int) -> bool:
+        """True if the peer has neither left nor been heard within the deadtime, even if a local stall is the cause."""
+        if self.left:
+            return False
+        return not self.heard_ns or self.silent_ns(now_ns) >= max(self.timing.deadtime_ns, self.deadtime_ns)
 
     def is_departure_stale(self, now_ns: int) -> bool:
         """True if the peer shut down cleanly at least a deadtime ago, so it may have restarted unnoticed."""

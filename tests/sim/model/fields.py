@@ -190,6 +190,7 @@ FIELDS: dict[type, FieldSpec] = {
             "links": dict,
             "change_count": int,
             "left_ns": int,
+            "known_lost_ns": int,  # only the status reads it
             "heard_since_ns": int,  # matters only if the grace period is longer than the deadtime
             "fenced_incarnation": lambda: -1,
             "fenced_ns": int,
