@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import msgspec
 from msgspec import Struct
@@ -256,6 +256,10 @@ class EngineState:
         """True while an operator has forced quorum on this node (`hbcore.engine.policy.forced_quorum`)."""
         incarnation = self.overrides.value(FORCED_QUORUM_OVERRIDE, self.node_name)
         return bool(incarnation) and incarnation == str(self.membership.incarnation) and self.uses_majority
+
+    def for_display(self) -> EngineState:
+        """Return a read-only view for the status and the alarms (see `PeerView.for_display`)."""
+        return replace(self, peers={name: peer.for_display() for name, peer in self.peers.items()})
 
     def is_forced_peer(self, peer: PeerView) -> bool:
         """True if quorum was forced on the peer, and it is not known to have left or rebooted since."""

@@ -7,6 +7,7 @@ import pytest
 from hbcore.alerts.notifications import Notification
 from hbcore.api.analysis.alarms import GROUP_DOWN
 from hbcore.api.analysis.health import ClusterHealth, evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim import scenario
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -111,6 +112,8 @@ def test_owner_that_fell_silent_during_a_local_stall_is_unknown() -> None:
     assert status is not None
     assert [node.state for node in status.nodes] == ["unknown", "online", "online"]
     assert status.groups[0].state == "unknown"
+    assert "incident-node-unknown" in {incident.cause.code for incident in list_incidents(status, [])}
+    assert observer.run_command("fence", owner.name) == "fence-after-stall"
 
 
 def test_witness_ignores_ping_nodes() -> None:

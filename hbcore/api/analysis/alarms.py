@@ -107,6 +107,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("disagreement",       "cluster", "later",         view="links"),
     Cause("node-stopped",       "subject", "redundancy",    "start-node"),
     Cause("node-joining",       "subject", "redundancy",    "wait"),
+    Cause("node-unknown",       "subject", "unverified",    "wait"),
     Cause("standby",            "subject", "redundancy",    "online", verb="online"),
     Cause("maintenance",        "cluster", "no-failover",   "end-maintenance"),
     Cause("no-failover",        "cluster", "none"),

@@ -242,7 +242,9 @@ class _Cluster:
         elif problem.code == "pcmk-failed" and get_argument(problem.coded, "task") == "stop":
             kind = ALARMS["why-stop-fails"]
         elif problem.code == "health-node" and self.nodes[problem.subject].state in ("joining", "unknown"):
-            kind = AlarmKind("node-joining", "warning", "", None, "node")
+            node = self.nodes[problem.subject]
+            has_joined = node.state == "unknown" and node.contact == "one-way"
+            kind = AlarmKind("node-unknown" if has_joined else "node-joining", "warning", "", None, "node")
         is_about_group = CAUSES[kind.cause].scope == "group" or kind.flag == "group" or kind.follows == "redundancy"
         return _Finding(problem, kind, group if is_about_group else "", alarm)
 

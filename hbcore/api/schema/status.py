@@ -139,12 +139,13 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     """A cluster node, as seen by the responding node.
 
     Attributes:
-        state: "unknown" if the node has not been heard yet, and `initdead` has not passed. "unclean" if resources may
-            be running there unmanaged. "fencing" occurs only with Pacemaker.
+        state: "unknown" if the node has not been heard yet, and `initdead` has not passed; also if it is silent,
+            but a stall of the responding node may be the cause. "unclean" if resources may be running there unmanaged.
+            "fencing" occurs only with Pacemaker.
         contact: The responding node's heartbeat contact with this node.
             "self": It is the responding node.
             "two-way": Each receives the other's heartbeats.
-            "one-way": Its heartbeats arrive, but do not acknowledge the responding node's.
+            "one-way": It is not lost, but has not acknowledged the responding node's recent heartbeats.
             "lost": It has been silent for the deadtime.
             "left": It announced a clean shutdown.
             "never": It has not been heard since startup, and initdead has not passed.

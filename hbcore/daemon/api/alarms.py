@@ -203,7 +203,7 @@ def _add_ping_alarms(state: EngineState, now_ns: int, alarm: RaiseAlarm) -> None
 
 
 def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
-    contact = peer.displayed_state(now_ns)
+    contact = peer.state(now_ns)
     unrelated = find_unrelated_links(state, peer, inputs.own_links)
     causes = {
         name: cause

@@ -66,7 +66,7 @@ def describe_maintenance(state: EngineState, group: Group, now_ns: int) -> tuple
     holder = find_maintained_holder(state, group, now_ns)
     args = {"group": group.definition.display_name, "node": holder}
     instances = maintenance.find_instances(state, group, now_ns)
-    if holder in state.peers and state.peers[holder].displayed_state(now_ns) in (PeerState.LOST, PeerState.LEFT):
+    if holder in state.peers and state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.LEFT):
         return "maintenance-owner-lost", args
     if stage == "ending":
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)

@@ -82,7 +82,7 @@ PROTECTION_LEVELS: tuple[ProtectionLevel, ...] = ("none", "two-node", "address",
 
 def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterStatus:
     """Return an immutable snapshot of the cluster as this node sees it."""
-    state = engine.state
+    state = engine.state.for_display()
     protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
     levels = {protection.level for protection in protections.values()}
     worst = next((level for level in PROTECTION_LEVELS if level in levels), PROTECTION_LEVELS[0])
@@ -135,6 +135,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
+    state = state.for_display()
     flags = alarm_summary.summarize(collect_alarms(state, inputs, now_ns)) | inputs.disk_flag
     return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs, now_ns)) else flags
 
@@ -144,7 +145,7 @@ def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -
 
 def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: StatusInputs, now_ns: int) -> NodeStatus:
     peer = state.peers.get(name)
-    contact = peer.displayed_state(now_ns) if peer is not None else PeerState.TWO_WAY
+    contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
     node_state = _get_node_state(state, name, contact, now_ns)
     if peer is None:
         connectivities = [state.group_connectivity(g, now_ns) for g in state.groups.values()]

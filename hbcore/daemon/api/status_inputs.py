@@ -80,7 +80,7 @@ def to_unix_time(at_ns: int, now_ns: int) -> float | None:
 
 def get_peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
     """Return the alarm flags from a peer's heartbeats, or no flags if its heartbeats no longer arrive."""
-    return AlarmFlag(peer.report.alarm_flags if peer.displayed_state(now_ns) in REACHABLE_STATES else 0)
+    return AlarmFlag(peer.report.alarm_flags if peer.state(now_ns) in REACHABLE_STATES else 0)
 
 
 def list_ping_targets(state: EngineState) -> Iterable[str]:

@@ -42,7 +42,7 @@ def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -
 
     The `unrelated` links do not lead to the peer, and are ignored (see `find_unrelated_links`).
     """
-    if peer.displayed_state(now_ns) not in IN_CONTACT_STATES or now_ns - peer.two_way_since_ns < LINK_GRACE_NS:
+    if peer.state(now_ns) not in IN_CONTACT_STATES or now_ns - peer.two_way_since_ns < LINK_GRACE_NS:
         return []
     links = (link for link in peer.links.values() if link.name not in unrelated)
     states = {link.name: link.state(now_ns, peer.timing, peer.lease) for link in links}
@@ -65,9 +65,9 @@ class PeerLinkMonitor:
 
     def poll(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
         """Yield a log event for each change since the last call. Call this about once a second."""
-        peer = self._peer
+        peer = self._peer.for_display()
         silent = find_silent_links(peer, unrelated, now_ns)
-        in_contact = peer.displayed_state(now_ns) in IN_CONTACT_STATES
+        in_contact = peer.state(now_ns) in IN_CONTACT_STATES
         remaining = format_remaining_links(peer, unrelated, silent)
         for name in silent:
             if name not in self._silent:

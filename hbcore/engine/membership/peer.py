@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Literal
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.policy.two_node_table import PeerState
@@ -149,7 +150,7 @@ class PeerView(Struct):
     last_header: HeartbeatHeader | None = None  # header of the latest heartbeat that this daemon has received
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
-    known_lost_ns: int = 0  # start of the latest local stall before which the peer was already lost
+    known_lost_ns: int = 0  # when the peer was last known to be lost; set at a local stall
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
     fenced_ns: int = 0  # when that was confirmed
     fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
@@ -172,7 +173,7 @@ class PeerView(Struct):
             self.two_way_ns = min(snapshot.heard_ns, snapshot.echo_ns + self.lease.lease_ns)
         self.left = snapshot.report.mode is NodeMode.BYE
         self.left_ns = snapshot.heard_ns if self.left else 0
-        if stall_ended_ns > snapshot.heard_ns:
+        if stall_ended_ns > snapshot.heard_ns:  # its start is unknown, so a silent peer is displayed as lost at once
             self.record_local_stall(stall_ended_ns, stall_ended_ns)
 
     def restore_addresses(self, macs: tuple[bytes, ...], base_ips: tuple[str, ...]) -> None:
@@ -343,17 +344,20 @@ class PeerView(Struct):
             return PeerState.TWO_WAY
         return PeerState.ONE_WAY
 
-    def displayed_state(self, now_ns: int) -> PeerState:
-        """Return the state for status and alarms, in which a lost peer stays lost until it is heard again.
+    def for_display(self) -> PeerView:
+        """Return a read-only view in which a lost peer stays lost until it is heard again.
 
-        Decisions must use `state`, which waits another deadtime after a local stall: the peer may have returned.
+        Decisions must not use it. They wait another deadtime after a local stall, in which the peer may have returned.
         """
-        if self.known_lost_ns > self.heard_ns and not self.left:
-            return PeerState.LOST
-        return self.state(now_ns)
+        if self.known_lost_ns > self.heard_ns:
+            return replace(self, stall_end_ns=0, _lost_at_ns=0)
+        return self
 
     def is_report_expired(self, now_ns: int) -> bool:
-        """True if the peer has neither left nor been heard within the deadtime, even if a local stall is the cause."""
+        """True if the peer's report is missing or older than the deadtime.
+
+        A local stall does not extend this time. The report of a peer that has left never expires.
+        """
         if self.left:
             return False
         return not self.heard_ns or self.silent_ns(now_ns) >= max(self.timing.deadtime_ns, self.deadtime_ns)

@@ -924,6 +924,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     peer_state = state.peers[command.node].state(now_ns)
     if peer_state is PeerState.NEVER_SEEN:
         raise CommandRefusedError("fence-node-awaited", node=command.node)
+    if peer_state is PeerState.ONE_WAY and state.peers[command.node].is_report_expired(now_ns):
+        raise CommandRefusedError("fence-after-stall", node=command.node)
     # Forced quorum and the end of a maintenance need a confirmation for a node that has left, too.
     if peer_state not in (PeerState.LOST, PeerState.LEFT):
         raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)

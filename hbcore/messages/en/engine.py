@@ -558,6 +558,7 @@ MESSAGES: dict[str, str] = {
     "nothing-to-clean": "{group} has no known failures to clear",
     "no-such-resource": "{group} has no resource {resource}; available: {known}",
     "fence-self": "{node} is the local node and cannot fence itself",
+    "fence-after-stall": "this node has just stalled, and may have missed heartbeats from {node}. Repeat the command",
     "fence-node-alive": "{node} is not off: it is sending heartbeats ({contact})",
     "fence-node-awaited": "{node} may still be starting. Try again when it is declared unreachable, after initdead",
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",

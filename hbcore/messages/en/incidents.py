@@ -85,6 +85,7 @@ MESSAGES: dict[str, str] = {
     "incident-disagreement": "the nodes report conflicting states",
     "incident-node-stopped": "{subject} is offline",
     "incident-node-joining": "{subject} has not joined yet",
+    "incident-node-unknown": "the state of {subject} is unknown, because this node has stalled",
     "incident-standby": "{subject} is in standby",
     "incident-maintenance": "maintenance is on",
     "incident-peer-report": "{node} reports {alarm}",
