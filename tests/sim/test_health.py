@@ -126,6 +126,7 @@ def test_witness_ignores_ping_nodes() -> None:
     assert ("peer-alarm-ping", "node2") in problem_codes(health_by_node(world)[0])
 
 
+@pytest.mark.system
 def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
     world = start_healthy_cluster(build_cluster(3, witnesses=1, exclusive_groups=1))
     assert world.machines[0].run_command("standby", "node2") == ""

@@ -46,8 +46,10 @@ def asked() -> dict[object, TransitionCache]:
 
 
 def search_marks(run: SearchSpec) -> list[pytest.MarkDecorator]:
-    """Return a search's marks. Two faults take much longer, so `make test-system` searches them on T1 only."""
-    return [pytest.mark.system if run.faults <= 1 or run.topology == "T1" else pytest.mark.slow]
+    """Return a search's marks. Two faults take much longer, so `make test-system` has only one such search."""
+    if run.faults <= 1 or (run.topology == "T1" and run.kind == "exclusive"):
+        return [pytest.mark.system]
+    return [pytest.mark.slow]
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ FENCED_SUBSETS = [
 ]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("seed", range(2))
 def test_generated_case_follows_its_previews(seed: int) -> None:
     case = run_case(seed)

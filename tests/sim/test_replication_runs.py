@@ -36,6 +36,7 @@ def is_written_to(world: SimWorld) -> bool:
     return world.now - world.volumes["r0"].written_ns < SECOND
 
 
+@pytest.mark.system
 def test_no_write_is_lost_and_the_cluster_recovers() -> None:
     results = map(replication_scenario.run_seed, range(2))
     assert {result.seed: result.violations[0] for result in results if result.violations} == {}
@@ -59,11 +60,13 @@ def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) 
     assert list_violations(world) == ["D1", "D2"]
 
 
+@pytest.mark.system
 def test_daemon_restarted_on_a_suspended_primary_fences_the_peer() -> None:
     world = run("2.0 power node2\n5.0 kill-daemon node1\nends 46", dead_node="node2")
     assert is_written_to(world) and not list_violations(world)
 
 
+@pytest.mark.system
 def test_daemon_restarted_after_the_loss_of_the_primary_takes_over() -> None:
     world = run("2.0 power node1\n3.0 kill-daemon node2\nends 46", dead_node="node1")
     assert is_written_to(world) and not list_violations(world)

@@ -50,6 +50,7 @@ def test_fenced_pair_with_untrusted_arp_replies_never_has_two_owners(seed: int) 
     assert (result.violations, result.overlaps) == ([], [])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("cause", ["fence delay", "grace period"])
 def test_configured_wait_does_not_violate_l1(cause: str) -> None:
     config = with_ping_node(build_cluster(2, groups=2))
@@ -61,6 +62,7 @@ def test_configured_wait_does_not_violate_l1(cause: str) -> None:
     assert run_plan(RunPlan(seed=1, config=config, faults=(fault,), time_scale=0.3)).violations == []
 
 
+@pytest.mark.system
 def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
     """After ten crashes in a minute, pulse's restart delay outlasts the time for which it reports the daemon alive.
 
@@ -74,6 +76,7 @@ def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
     assert [entry.node for entry in worlds[0].log if entry.code == "peer-lost"] == ["node1"]
 
 
+@pytest.mark.system
 def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
     """No time passes for a paused machine, so it still trusts its unanswered probes when it resumes (seed 9964)."""
     groups = (build_group(0, "non-exclusive", NODE_NAMES), build_group(1, "non-exclusive", NODE_NAMES[::-1]))
@@ -90,6 +93,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
     assert {(o.group, o.gap) for o in result.overlaps} == {("non-exclusive0", "H5"), ("non-exclusive1", "H5")}
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("pings", "groups", "faults", "holes"),
     [

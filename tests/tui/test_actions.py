@@ -98,6 +98,7 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
         assert executed_verbs(tui) == ["standby", "undo"]
 
 
+@pytest.mark.system
 async def test_enter_and_escape_do_not_apply_a_plan() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(NODE1_ROW)
@@ -111,6 +112,7 @@ async def test_enter_and_escape_do_not_apply_a_plan() -> None:
         assert executed(tui) == []
 
 
+@pytest.mark.system
 async def test_command_left_running_reports_its_result_in_a_toast() -> None:
     async with running_tui(WIDE) as tui:
         proceed = hold_moves(tui.cluster)
@@ -124,6 +126,7 @@ async def test_command_left_running_reports_its_result_in_a_toast() -> None:
         assert not tui.app.model.log.entries[-1].in_progress
 
 
+@pytest.mark.system
 async def test_failure_and_refusal_stay_open_with_their_reasons() -> None:
     async with running_tui(WIDE) as tui:
 
@@ -149,6 +152,7 @@ async def test_failure_and_refusal_stay_open_with_their_reasons() -> None:
         assert executed_verbs(tui) == ["takeover"]
 
 
+@pytest.mark.system
 async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(NODE1_ROW)
@@ -162,6 +166,7 @@ async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
         assert executed_verbs(tui) == ["standby"]
 
 
+@pytest.mark.system
 async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(GROUP_ROW)
@@ -176,6 +181,7 @@ async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> Non
         await tui.until(lambda: executed_verbs(tui) == ["group-stop"])
 
 
+@pytest.mark.system
 async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
     status = large_status(3, 1, 2)
     first, second, third = (node.name for node in status.nodes)
@@ -200,6 +206,7 @@ async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
         ]
 
 
+@pytest.mark.system
 async def test_stop_requires_the_display_name_and_start_does_not() -> None:
     status = healthy_status()
     async with running_tui(NARROW, replace(status, groups=[replace(status.groups[0], title="shop")])) as tui:
@@ -234,6 +241,7 @@ async def test_reachable_node_is_offered_fencing_and_cannot_be_confirmed_off() -
         assert (await tui.wait_for_preview()).operation.command == Action(verb="fence", node=NODE2)
 
 
+@pytest.mark.system
 async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None:
     async with running_tui(NARROW, status_with_lost_peer()) as tui:
         await tui.select(NODE2_ROW)
@@ -249,6 +257,7 @@ async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None
         assert [(action.verb, action.confirm_off) for action in executed(tui)] == [("fence", True)]
 
 
+@pytest.mark.system
 async def test_refused_fence_confirmation_can_ignore_arp_after_typing_the_name(monkeypatch: pytest.MonkeyPatch) -> None:
     async with running_tui(NARROW, status_with_lost_peer()) as tui:
         model = tui.app.model
@@ -287,6 +296,7 @@ async def test_plan_is_not_applied_after_the_connection_is_lost() -> None:
         assert executed(tui) == [] and not dialog.operation.accepted
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("is_sent", [False, True])
 async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bool) -> None:
     status = healthy_status()
@@ -342,6 +352,7 @@ async def test_dialog_stays_with_a_busy_node_but_leaves_a_silent_one(tmp_path: P
 # -- The table of actions ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 async def test_standby_on_a_group_concerns_only_the_node_that_runs_it() -> None:
     async with running_tui(WIDE, degraded_status()) as tui:  # connected to node1, while the group runs on node2
         await tui.select(GROUP_ROW)
@@ -354,6 +365,7 @@ async def test_standby_on_a_group_concerns_only_the_node_that_runs_it() -> None:
         assert not has_dialog(tui)
 
 
+@pytest.mark.system
 async def test_footer_menu_and_palette_follow_the_selection_and_work_by_mouse() -> None:
     async with running_tui(NARROW) as tui:
         await tui.select(GROUP_ROW)
@@ -374,6 +386,7 @@ async def test_footer_menu_and_palette_follow_the_selection_and_work_by_mouse() 
         await tui.until(lambda: isinstance(tui.app.screen, CommandPalette))
 
 
+@pytest.mark.system
 async def test_action_is_not_run_on_another_row_or_view_than_it_was_chosen_for() -> None:
     async with running_tui(WIDE, large_status(2, 3, 1)) as tui:
         await tui.select("group:group-001")
@@ -411,6 +424,7 @@ async def test_palette_does_not_open_over_a_dialog() -> None:
         await tui.until(lambda: dialog.shows_details)
 
 
+@pytest.mark.system
 async def test_help_finds_the_actions_of_other_views_and_runs_an_offered_one() -> None:
     async with running_tui(NARROW) as tui:
         await tui.select(NODE2_ROW)
@@ -495,6 +509,7 @@ async def test_copy_yields_a_quoted_dry_run_command() -> None:
         assert tui.app.clipboard.endswith(f"group move 'a; touch x' {NODE2} --dry-run")
 
 
+@pytest.mark.system
 async def test_log_page_keeps_the_end_of_the_journal_in_view() -> None:
     async with running_tui(WIDE) as tui:
         tui.cluster.journal = [JournalEntry(at=1e9 + n, source="httpd", text=f"entry-{n}.") for n in range(90)]

@@ -61,6 +61,7 @@ def list_rows(tui: TuiDriver) -> list[str]:
     return [match[1] for line in tui.lines if (match := re.match(r"[ >][✔✖▸▾] (\w+) {2,}", line))]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("size", "nodes", "groups"), [(NARROW, 3, 8), (WIDE, 5, 15)])
 async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
     size: tuple[int, int], nodes: int, groups: int
@@ -81,6 +82,7 @@ async def test_all_nodes_and_groups_are_visible_also_during_a_node_failure(
         assert "└" in tui.text or size == NARROW, "a blocked group is expanded, as far as there is room"
 
 
+@pytest.mark.system
 async def test_selection_is_kept_while_a_page_is_slow_to_take_the_focus(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(AlarmsPage, "take_focus", lambda _: None)
     async with running_tui(NARROW, shop_status()) as tui:
@@ -94,6 +96,7 @@ async def test_selection_is_kept_while_a_page_is_slow_to_take_the_focus(monkeypa
         assert tui.app.view.selection == "node:node1"
 
 
+@pytest.mark.system
 async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> None:
     async with running_tui(NARROW, shop_status()) as tui:
         await tui.press("down", "down", "down")
@@ -113,6 +116,7 @@ async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> N
         await selects(tui, "group:192.168.100.102")
 
 
+@pytest.mark.system
 async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> None:
     async with running_tui(NARROW, lose_first_node(shop_status(3, 30))) as tui:
         await click_on(tui, "▸ app7")
@@ -130,6 +134,7 @@ async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> No
         await tui.shows("An input method is active")
 
 
+@pytest.mark.system
 async def test_detail_pane_shows_the_events_and_script_output_of_the_selection() -> None:
     async with running_tui(WIDE, shop_status()) as tui:
 
@@ -311,6 +316,7 @@ async def test_cursor_stays_on_its_row_when_another_row_is_removed() -> None:
         assert tui.app.view.selection == "group:group-003"
 
 
+@pytest.mark.system
 async def test_filter_selects_the_match_and_belongs_to_its_tab() -> None:
     """ClusterLabs/pacemaker#345: many resources did not fit on the screen."""
     async with running_tui(NARROW, shop_status()) as tui:
@@ -329,6 +335,7 @@ async def test_filter_selects_the_match_and_belongs_to_its_tab() -> None:
         await selects(tui, "node:node2")
 
 
+@pytest.mark.system
 async def test_events_tab_filters_by_severity_selection_and_text_and_shows_the_full_text() -> None:
     async with running_tui(NARROW, shop_status()) as tui:
         actor = ActorInfo(name="alice", tool="hbctl", reason="kernel")
@@ -348,6 +355,7 @@ async def test_events_tab_filters_by_severity_selection_and_text_and_shows_the_f
             await lists(*ids)
 
 
+@pytest.mark.system
 async def test_layout_fills_the_terminal_at_every_size() -> None:
     async with running_tui(WIDE, shop_status()) as tui:
         for size in ((200, 60), (120, 20), (60, 16), (40, 10), (30, 5), (12, 3), NARROW):
@@ -388,6 +396,7 @@ async def test_event_burst_is_coalesced_into_few_repaints() -> None:
         assert painted <= 5 + (time.monotonic() - start) / FRAME_INTERVAL_S
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("leave", "back"), [("2", "1"), ("r", "escape")])
 async def test_node_that_failed_while_the_overview_was_hidden_is_shown_as_failed(leave: str, back: str) -> None:
     status = shop_status(3, 8)

@@ -27,6 +27,7 @@ def list_offered(tui: TuiDriver) -> dict[str, bool]:
     return {action.id: action.find_blocker(tui.app) is None for action in actions}
 
 
+@pytest.mark.system
 async def test_actions_are_offered_only_where_they_apply(monkeypatch: pytest.MonkeyPatch) -> None:
     async with running_tui(NARROW) as tui:
         await tui.select(f"group:{GROUP}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.api.requests.fence import FenceCheck, FenceDeviceInfo, FencingInfo
@@ -60,6 +61,7 @@ def test_link_is_removed_under_each_nodes_own_interface_name() -> None:
     assert build_remove_request(second, links.match_links(second, local, statuses)) == expected
 
 
+@pytest.mark.system
 async def test_viewer_sees_devices_links_and_ping_nodes_but_changes_nothing() -> None:
     async with running_tui(NARROW, with_device(healthy_status(), "[b]no route"), role="viewer") as tui:
         await tui.press("4")

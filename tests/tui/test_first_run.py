@@ -75,6 +75,7 @@ async def test_refused_user_is_not_told_that_there_is_no_cluster(nowhere: Path) 
         assert welcome.state == "denied"
 
 
+@pytest.mark.system
 async def test_import_with_an_error_names_its_line_and_cannot_go_on(nowhere: Path) -> None:
     text = "vrrp_instance a {\ninterface eth0\nuse_vmac\nvirtual_router_id 1\nvirtual_ipaddress {\n10.0.0.9\n}\n}\n"
     (nowhere / "k.conf").write_text(text)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
 from msgspec.structs import replace
 from textual.app import App
 
@@ -31,6 +32,7 @@ def build_request(values: dict[str, str]) -> AddServer:
     return AddServer(service=values["name"], server=values["address"])
 
 
+@pytest.mark.system
 async def test_form_checks_each_field_and_keeps_its_values_after_review() -> None:
     async def try_values(values: dict[str, str]) -> tuple[bool, str]:
         return False, f"[red]{len(values['password'])} characters"
@@ -94,6 +96,7 @@ def test_findings_go_to_the_field_whose_value_they_mention() -> None:
     assert (findings.errors, findings.other_errors) == ({"address": "n1: in use"}, ["weak key"])
 
 
+@pytest.mark.system
 async def test_search_ranks_names_before_descriptions() -> None:
     entries = [SearchEntry(f"systemd:unit{index}") for index in range(500)]
     entries += [SearchEntry("ocf:heartbeat:pgsql", "PostgreSQL server"), SearchEntry("systemd:postgresql")]

@@ -74,6 +74,7 @@ async def open_wizard(tui: TuiDriver, key: str) -> GroupWizard:
     return tui.app.screen
 
 
+@pytest.mark.system
 async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -102,6 +103,7 @@ async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
         await tui.until(lambda: wizard.draft.build_request() == EditGroup(group="web"))
 
 
+@pytest.mark.system
 async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,6 +127,7 @@ async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
         assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
 
 
+@pytest.mark.system
 async def test_patroni_template_keeps_both_checks_on_the_policy_page(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.api.requests.load_balancer import AddServer
@@ -39,6 +40,7 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
             assert " up " in line and " 5 " in line and " 12 " in line
 
 
+@pytest.mark.system
 async def test_server_is_added_to_an_empty_service_even_if_the_list_changes_meanwhile() -> None:
     async with running_tui(NARROW) as tui:
         tui.cluster.lvs_directors = [director(NODE1, True)]

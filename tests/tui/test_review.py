@@ -42,6 +42,7 @@ async def test_move_is_shown_above_the_diff_and_is_not_confirmed_in_advance(monk
         assert dialog.sent_at is None
 
 
+@pytest.mark.system
 async def test_deletion_requires_a_name_and_a_long_failure_is_shown_in_full(monkeypatch: pytest.MonkeyPatch) -> None:
     async def answer(method: str, params: ApiStruct) -> ApiStruct:
         if method != "apply":
@@ -92,6 +93,7 @@ async def test_unknown_outcome_is_logged_and_stays_visible(monkeypatch: pytest.M
         assert [entry.refusal for entry in tui.app.model.log.entries] == ["outcome-unknown"]
 
 
+@pytest.mark.system
 async def test_long_diff_scrolls_while_the_buttons_stay_and_a_failed_preview_is_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

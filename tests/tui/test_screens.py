@@ -42,6 +42,7 @@ async def test_what_if_page_forecasts_node_failures_for_a_viewer() -> None:
         await tui.until(lambda: tui.app.view.ID == "overview")
 
 
+@pytest.mark.system
 async def test_overrides_page_lists_and_clears_overrides() -> None:
     async with running_tui(NARROW, degraded_status()) as tui:
         stopped = replace(
@@ -89,6 +90,7 @@ async def test_undo_is_one_request_and_command_log_lists_each_command() -> None:
         assert executed_verbs(tui) == ["takeover", "undo"]
 
 
+@pytest.mark.system
 async def test_toast_offers_the_remapped_undo_key_until_the_cluster_is_switched() -> None:
     async with running_tui(NARROW, keys={"ui.undo": "left_square_bracket", "history.previous": "f5"}) as tui:
         await tui.select(f"node:{NODE1}")
@@ -107,6 +109,7 @@ async def test_toast_offers_the_remapped_undo_key_until_the_cluster_is_switched(
         await tui.shows("hbctl standby")
 
 
+@pytest.mark.system
 async def test_pages_and_dialogs_fit_a_small_terminal() -> None:
     async with running_tui((50, 14), degraded_status()) as tui:
         for key, expected in (

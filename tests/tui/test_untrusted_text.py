@@ -24,6 +24,7 @@ HOSTILE = {
 }
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "name", [*list(HOSTILE)[:2], *(pytest.param(n, marks=pytest.mark.slow) for n in list(HOSTILE)[2:])]
 )
@@ -81,6 +82,7 @@ async def test_unknown_state_values_are_displayed_as_unknown() -> None:
         await tui.shows("promoted", "by-rumour", "maybe")
 
 
+@pytest.mark.system
 async def test_palette_does_not_parse_names_and_reasons_as_markup() -> None:
     status = degraded_status()
     group = msgspec.structs.replace(status.groups[0], title="[/x]")

@@ -42,6 +42,7 @@ def test_text_without_secrets_is_unchanged(text: str) -> None:
     assert redact_secrets(text) == text
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("text", ["pass" * 500_000, "password='" * 200_000, "://a:" * 400_000, "a" * 2_000_000])
 def test_pathological_input_is_redacted_quickly(text: str) -> None:
     """Script output must not stall the daemon. In quadratic time, each of these inputs would take hours."""

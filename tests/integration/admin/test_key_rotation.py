@@ -95,6 +95,7 @@ def node_without_daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("writes", "first"),
     [
@@ -177,5 +178,6 @@ def test_key_that_was_edited_on_one_node_is_not_loaded(tmp_path: Path) -> None:
     assert error.value.code == "key-differs"
 
 
+@pytest.mark.system
 def test_repeated_auth_line_selects_the_new_key(tmp_path: Path) -> None:
     assert Directories(tmp_path, f"auth 1\n{OLD}", OLD, OLD).rotate("node1").refusal is None

@@ -348,6 +348,7 @@ def test_peers_alarm_is_not_resolved_while_its_details_are_unavailable() -> None
     assert [entry.resolved for _, entry in collector.observe(with_peer_alarms(), 10)] == [True]
 
 
+@pytest.mark.system
 async def test_view_is_fetched_only_during_an_alarm_and_never_delays_an_alert(tmp_path: Path, hurry: None) -> None:
     polls, events, requests = list[ClusterStatus](), list[LogEvent](), list[int]()
 
@@ -448,6 +449,7 @@ def secret(tmp_path: Path) -> Iterator[Path]:
     yield path
 
 
+@pytest.mark.system
 async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     tmp_path: Path, secret: Path, port: int, hurry: None
 ) -> None:
@@ -537,6 +539,7 @@ async def test_reloaded_daemon_waits_for_its_monitors_before_resolving(
         assert msgspec.json.decode(path.read_bytes(), type=AlertState).incidents["web"].resolved is resolved
 
 
+@pytest.mark.system
 async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hurry: None) -> None:
     events = list[LogEvent]()
     alert_dispatcher = AlertDispatcher(

@@ -65,6 +65,7 @@ def certificate(tmp_path: Path) -> ssl.SSLContext:
     return context
 
 
+@pytest.mark.system
 async def test_tls_mail_server_passes_only_the_tls_check(certificate: ssl.SSLContext) -> None:
     for service, greeting in (("imaps", "* OK\r\n"), ("pops", "+OK\r\n")):
         async with listening(scripted_handler(greeting, {}), certificate) as port:

@@ -41,6 +41,7 @@ MISBEHAVING_SERVERS: dict[str, ConnectionHandler] = {
 }
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("manner", MISBEHAVING_SERVERS)
 async def test_misbehaving_server_fails_every_check_in_time(manner: str) -> None:
     """Some checks of ldirectord 4.12 hung, crashed, or reported a dead server as healthy."""

@@ -173,6 +173,7 @@ def test_waiting_shows_progress_on_stderr(served: ServerThread) -> None:
             waiting.kill()
 
 
+@pytest.mark.system
 def test_status_watch_follows_changes_and_reports_a_lost_daemon(served: ServerThread) -> None:
     with subprocess.Popen([*HBCTL, "status", "--watch"], env=served.env, stdout=subprocess.PIPE, bufsize=0) as watch:
         try:
@@ -324,6 +325,7 @@ def test_password_in_reason_is_redacted_before_sending(served: ServerThread) -> 
     ]
 
 
+@pytest.mark.system
 def test_split_brain_alarm_derived_from_both_nodes_can_be_acknowledged(served: ServerThread) -> None:
     """Both nodes run the group, and neither knows that the other does."""
     (served.runtime / "nodes").mkdir()

@@ -13,6 +13,8 @@ import signal
 import threading
 from pathlib import Path
 
+import pytest
+
 from hbcore.config.load import load_config
 from hbcore.history.event_log import EventLog
 from hbcore.host.process import async_writer
@@ -48,6 +50,7 @@ def make_full_pipe() -> int:
     return writer
 
 
+@pytest.mark.system
 @in_namespace
 def test_node_keeps_working_with_blocked_log_file_and_stderr() -> None:
     """The node starts its group, its daemon replaces a killed pulse, and it exits on SIGTERM."""

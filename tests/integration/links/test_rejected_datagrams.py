@@ -8,6 +8,7 @@ from __future__ import annotations
 from functools import partial
 from unittest.mock import patch
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.host import clock
@@ -77,6 +78,7 @@ def test_receive_buffers_are_sized_for_all_peers() -> None:
     compute.assert_called_once_with(LOCAL_CONFIG.timing, 3)
 
 
+@pytest.mark.system
 @in_namespace
 def test_flood_from_a_peer_is_filtered_but_its_heartbeats_are_not() -> None:
     a, b = namespace_pair()

@@ -51,6 +51,7 @@ async def server(reply: Callable[[], bytes]) -> AsyncIterator[int]:
         yield port
 
 
+@pytest.mark.system
 async def test_hung_server_does_not_delay_others() -> None:
     """By contrast, ldirectord 4.12 checked sequentially: with five of fifty servers hung, a round took 10 s."""
     requests = asyncio.Queue[None]()
@@ -69,6 +70,7 @@ async def test_hung_server_does_not_delay_others() -> None:
         await monitor.close()
 
 
+@pytest.mark.system
 async def test_health_changes_are_reported_immediately() -> None:
     replies = [GOOD]
     changes = asyncio.Queue[bool | None]()
@@ -93,6 +95,7 @@ async def test_server_already_in_ipvs_is_assumed_healthy_until_checked() -> None
         await monitor.close()
 
 
+@pytest.mark.system
 async def test_timeout_during_a_local_stall_is_not_a_server_failure() -> None:
     async with server(lambda: GOOD) as port, CheckRunner() as runner:
         changes = asyncio.Queue[bool | None]()

@@ -22,6 +22,7 @@ from tests.support.api.memory_backend import sample_status
 HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202e\u2066\u2069\ufeff"
 
 
+@pytest.mark.system
 @given(st.text(), st.integers(4, 300))
 def test_sanitized_text_is_bounded_and_has_no_control_characters(text: str, limit: int) -> None:
     sanitized = sanitize_text(text, limit)

@@ -137,6 +137,7 @@ def format_times(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
     return in_ha + "initdead 86400\n", f"timing:\n{in_yaml}" if in_yaml else ""
 
 
+@pytest.mark.system
 @settings(max_examples=300)
 @example(400 * MS, 500 * MS, "ha.cf")
 @example(1 * MS, 5 * MS, "ha.cf")

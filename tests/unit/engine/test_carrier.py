@@ -37,6 +37,7 @@ def unplug(sim: MajoritySim, *numbers: int, device: str = BACKEND) -> None:
         report_carrier(sim.node(number), device)
 
 
+@pytest.mark.system
 @pair_and_three
 def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)
@@ -50,6 +51,7 @@ def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: i
     assert sim.owners() == ["node1"]
 
 
+@pytest.mark.system
 @pair_and_witness
 def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses, exclusive_groups=1)

@@ -91,6 +91,7 @@ def test_planned_move_is_not_a_takeover(nodes: int, witnesses: int) -> None:
     assert (nodes_running(sim), sim.checker.counts["taken-over"]) == (["node2"], 0)
 
 
+@pytest.mark.system
 @with_majority
 def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int) -> None:
     """The other nodes could claim and pass on the group several times before the target's vote is on its disk."""
@@ -134,6 +135,7 @@ def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> N
     assert (sim.owners(), sim.checker.counts["lease-reacquired"]) == (["node2"], 0)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("reloads", "keeps_proxy"),
     [(True, True), (True, False), (False, True)],
@@ -167,6 +169,7 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
     assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
 
 
+@pytest.mark.system
 @every_topology
 def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(nodes: int, witnesses: int) -> None:
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
@@ -176,6 +179,7 @@ def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 @with_majority
 def test_group_that_gained_a_resource_does_not_start_while_a_server_has_the_old_configuration(
     nodes: int, witnesses: int
@@ -192,6 +196,7 @@ def test_group_that_gained_a_resource_does_not_start_while_a_server_has_the_old_
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 @with_majority
 @pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
 def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
@@ -209,6 +214,7 @@ def make_first_node_a_witness(config: ClusterConfig, group: GroupDef) -> Cluster
     return replace(config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("reboots", "loses_state"), [(False, False), (True, False), (True, True)])
 def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: bool, loses_state: bool) -> None:
     config = database_config()
@@ -231,6 +237,7 @@ def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: b
     assert nodes_running(sim) == ["node2"]
 
 
+@pytest.mark.system
 def test_node_that_missed_the_time_of_a_witness_as_a_server_waits_for_it() -> None:
     config = database_config()
     sim = MajoritySim(make_first_node_a_witness(config, config.groups[0]))
@@ -255,6 +262,7 @@ def restart_with(sim: MajoritySim, number: int, config: ClusterConfig) -> None:
     run_exclusively(sim, 3)
 
 
+@pytest.mark.system
 def test_new_witness_remembers_its_failed_stop_across_restarts() -> None:
     config = database_config()
     sim = MajoritySim(config)
@@ -266,6 +274,7 @@ def test_new_witness_remembers_its_failed_stop_across_restarts() -> None:
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("is_moved_by_hand", [False, True])
 def test_server_that_became_a_witness_during_maintenance_reports_its_service(is_moved_by_hand: bool) -> None:
     config = replace(database_config(), version=ConfigVersion(2))
@@ -295,6 +304,7 @@ def test_renamed_group_does_not_wait_for_a_server_that_was_lost_after_it_became_
     assert nodes_running(sim) == []
 
 
+@pytest.mark.system
 @with_majority
 @pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
 def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
@@ -308,6 +318,7 @@ def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int,
     assert nodes_running(sim) == (["node2"] if fencing else ["node1"])
 
 
+@pytest.mark.system
 def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothing() -> None:
     sim = MajoritySim(database_config(5))
     for number in (4, 1):
@@ -412,6 +423,7 @@ def extended(group: GroupDef) -> GroupDef:
     return replace(group, resources=(*group.resources, Resource(f"{group.name}-log", "script", f"{group.name}-log")))
 
 
+@pytest.mark.system
 @both_policies
 def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: int, witnesses: int) -> None:
     """The edit only adds a resource to each group. node2 has loaded it, and runs the other group."""
@@ -427,6 +439,7 @@ def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: 
     assert len(nodes_running(sim)) == 1
 
 
+@pytest.mark.system
 @with_majority
 def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopped(nodes: int, witnesses: int) -> None:
     sim = MajoritySim(database_config(nodes, witnesses=witnesses))
@@ -436,6 +449,7 @@ def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopp
     assert len(nodes_running(sim)) == 1
 
 
+@pytest.mark.system
 def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes() -> None:
     config = with_fence_devices(database_config())
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
@@ -447,6 +461,7 @@ def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes() -
     assert len(nodes_running(sim)) == 1
 
 
+@pytest.mark.system
 def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
     config = with_fence_devices(database_config(5))
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
@@ -458,6 +473,7 @@ def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
     assert len(nodes_running(sim)) == 1
 
 
+@pytest.mark.system
 @with_majority
 def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
     """While node1 is off, the database is taken out of a non-exclusive group and given an exclusive one."""
@@ -519,6 +535,7 @@ def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, 
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     config = database_config(3)
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
@@ -532,6 +549,7 @@ def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     assert nodes_running(sim) == ["node2"]
 
 
+@pytest.mark.system
 def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> None:
     """No group is exclusive, and the edit only adds a resource to each group."""
     config = build_cluster(3, groups=3)
@@ -561,6 +579,7 @@ def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, wi
     assert len(nodes_running(sim, WEB)) == 1
 
 
+@pytest.mark.system
 def test_only_eligible_node_starts_the_group_on_a_very_slow_disk() -> None:
     """Each write takes 12 s. The alarm is raised as by the daemon: while the oldest pending write is 10 s old."""
     sim = sim_with_only_node1_eligible(nodes=3, witnesses=1)

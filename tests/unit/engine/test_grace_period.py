@@ -42,7 +42,7 @@ SETUPS = {
 
 
 def on(setups: dict[str, ClusterConfig]) -> pytest.MarkDecorator:
-    """Run a test on each setup: the first in tier 1, and the others in tier 2."""
+    """Run a test on each setup. At most the first is in tier 1."""
     cases = [
         pytest.param(config, id=name, marks=[pytest.mark.system] if index else [])
         for index, (name, config) in enumerate(setups.items())
@@ -94,6 +94,7 @@ def with_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
 # -- Short faults ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 @every_setup
 def test_short_faults_cause_no_restart_and_no_fencing(config: ClusterConfig) -> None:
     sim = settled(config)
@@ -121,6 +122,7 @@ def test_packet_loss_causes_no_restart(config: ClusterConfig) -> None:
     assert_undisturbed(sim)
 
 
+@pytest.mark.system
 @with_fencing
 @pytest.mark.parametrize("outage_s", [1.2, 12])
 def test_switch_reboot_with_a_late_port_causes_no_fencing(config: ClusterConfig, outage_s: float) -> None:
@@ -163,6 +165,7 @@ def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfi
     assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("stop_s", [0.1, 10])
 def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -> None:
     sim = settled(PAIR)
@@ -171,6 +174,7 @@ def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -
     assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) <= 20
 
 
+@pytest.mark.system
 def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     """The heartbeats fail long before the owner is isolated."""
     sim = settled(PAIR)
@@ -181,6 +185,7 @@ def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
 
 
+@pytest.mark.system
 def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> None:
     patient = replace(PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
     sim = MajoritySim(PAIR, lambda sim: setattr(sim.node(1), "config", patient))
@@ -196,6 +201,7 @@ def test_stop_longer_than_the_allowance_is_reported() -> None:
     assert sim.checker.counts["stop-slow"] == 1
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("power_off_ms", "power_on_ms"),
     [(800, 2000), (800, 50), (40, 10_000)],
@@ -241,6 +247,7 @@ def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> N
 # -- Watchdog ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
     sim = settled(with_watchdog(with_fence_devices(THREE)))
     sim.world.fence_devices_fail = True
@@ -251,7 +258,8 @@ def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
     assert_undisturbed(sim)
 
 
-@pytest.mark.parametrize("restart_after_s", [14, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 9))])
+@pytest.mark.system
+@pytest.mark.parametrize("restart_after_s", [3, 9, 14])
 def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int) -> None:
     sim = settled(with_watchdog(THREE))
     sim.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
@@ -265,6 +273,7 @@ def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int)
 # -- Fencing causes ----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 @with_fencing
 def test_owner_that_receives_nothing_is_fenced(config: ClusterConfig) -> None:
     sim = settled(config)
@@ -281,6 +290,7 @@ def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
     assert sim.owners() == ["node2"]
 
 
+@pytest.mark.system
 def test_owner_that_sends_nothing_gives_up_a_non_exclusive_group() -> None:
     sim = MajoritySim(with_ping_node(build_cluster(2)))
     sim.world.network.heartbeats_cut.add(("eth0", 0, 1))
@@ -311,6 +321,7 @@ def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
     assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("fault", ["standby left", "witness left"])
 def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
     sim = settled(with_fence_devices(WITNESS))
@@ -332,6 +343,7 @@ def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -
     assert (sim.checker.counts["fencing"], sim.checker.counts["fence-canceled"]) == (1, 1)
 
 
+@pytest.mark.system
 def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
     (group,) = THREE.groups
     impatient = tuple(replace(resource, policy=ResourcePolicy(stop_ns=SECOND)) for resource in group.resources)
@@ -370,6 +382,7 @@ def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
     assert_undisturbed(sim)
 
 
+@pytest.mark.system
 def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
     sim = settled(with_fence_devices(PAIR))
     sim.world.network.switches_down.add(DEVICE)
@@ -414,6 +427,7 @@ def test_node_fenced_under_forced_quorum_stays_off() -> None:
     assert [machine.powered for machine in sim.world.machines] == [False, True, False]
 
 
+@pytest.mark.system
 def test_five_nodes_choose_one_fencer() -> None:
     sim = settled(with_delay(database_config(5), 8))
     sim.node(1).freeze()
@@ -542,6 +556,7 @@ def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> 
     assert seconds_until(sim, lambda: nodes_running(sim) == ["node1"]) >= 13
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_failback_backs_off_and_ends_whatever_displaces_the_group(nodes: int) -> None:
     sim = MajoritySim(with_ping_node(build_cluster(nodes)))

@@ -502,6 +502,7 @@ def test_running_exclusive_group_stays_if_the_peer_answers_for_its_address() -> 
     assert "vip-conflict" in node.codes
 
 
+@pytest.mark.system
 def test_failback_is_suspended_while_the_peer_restores_its_address() -> None:
     """Keepalived adds its address again as soon as hbcored has removed it for a failback."""
     sim = TwoNodeSim()

@@ -195,6 +195,7 @@ def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, aft
     assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -235,6 +236,7 @@ def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig
     assert cluster.run(2) == "-db +db +web"
 
 
+@pytest.mark.system
 def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> None:
     cluster = boot_cluster(base, "ip | ip2 db:old")
     cluster.second.load_config(cluster.build("ip | ip2 db:new"))
@@ -316,6 +318,7 @@ def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterCon
     assert cluster.second.powered
 
 
+@pytest.mark.system
 def test_watchdog_does_not_account_for_a_group_that_was_not_exclusive(base: ClusterConfig) -> None:
     cluster = boot_cluster(replace(base, fencing=(), watchdog="/dev/watchdog", majority=True), "ip db ~ | ip2 fs")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
@@ -357,6 +360,7 @@ def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
     assert cluster.hosts("db")
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("layout", ["ip2 db", "ip db:new ~", "ip | ip2 db"])
 def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) -> None:
     cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(3))), "ip db")
@@ -366,6 +370,7 @@ def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) 
     assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
 
 
+@pytest.mark.system
 def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_it() -> None:
     cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
@@ -376,6 +381,7 @@ def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_i
     assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("group", ["ip", "ip2"])
 def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(group: str) -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
@@ -388,6 +394,7 @@ def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(grou
     assert cluster.run(4).endswith("-db -ip +ip2@2 +db@2")
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("group", "closes_first"), [("ip", False), ("ip2", True)])
 def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_first: bool) -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
@@ -402,6 +409,7 @@ def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_fi
     assert command.failed_ns and command.unmet[0].code == "stop-failed-on-node"
 
 
+@pytest.mark.system
 def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_group() -> None:
     cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db | web")
     cluster.first.agents["web", "web"] = AgentBehavior(failing=frozenset({"stop"}))
@@ -464,6 +472,7 @@ def test_free_address_starts_although_only_the_witness_hears_the_other_server() 
     assert {"+alias", "+web:new"} <= set(cluster.operations)
 
 
+@pytest.mark.system
 def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
     cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")
     third = cluster.world.machines[2]
@@ -476,6 +485,7 @@ def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
     assert cluster.run(8) == "-alias@3 +alias"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("is_reported", [True, False])
 def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_later(is_reported: bool) -> None:
     cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")

@@ -94,6 +94,7 @@ def probe_times_ms(node: SingleNode, seconds: int, **heartbeat_fields: Any) -> l
     return times_ms
 
 
+@pytest.mark.system
 def test_owner_probes_every_two_seconds_and_non_owner_every_ten() -> None:
     for interval_ns, node, heartbeat_fields in (
         (OWNER_PROBE_INTERVAL_NS, owner_node(), {"ownership": OwnershipState.NONE}),
@@ -192,6 +193,7 @@ def test_shutdown_stops_and_releases_the_group_then_exits_once() -> None:
     assert [e for e in node.effects if isinstance(e, PublishReport)][-1].report.mode is NodeMode.BYE
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("stop", [OperationOutcome.OK, OperationOutcome.FAILED])
 def test_shutdown_with_an_unknown_state_is_clean_only_after_a_successful_stop(stop: OperationOutcome) -> None:
     node = SingleNode(exclusive=True, status=OperationOutcome.UNKNOWN)

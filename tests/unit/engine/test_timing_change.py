@@ -57,6 +57,7 @@ def test_peers_that_shorten_their_deadtime_remember_that_of_the_owner() -> None:
     assert_address_moves_without_overlap(sim)
 
 
+@pytest.mark.system
 def test_unfenced_takeover_waits_for_an_owner_with_a_longer_deadtime() -> None:
     sim = MajoritySim(PAIR)
     assert reload(sim, 1, with_deadtime(PAIR, 12)) == ""
@@ -71,6 +72,7 @@ def test_unfenced_takeover_waits_for_an_owner_with_a_longer_deadtime() -> None:
     assert stopped_s * SECOND >= PAIR.timing.stop_allowance_ns
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("is_heard", [False, True])
 def test_node_that_starts_with_a_longer_deadtime_claims_nothing_until_its_peer_knows(is_heard: bool) -> None:
     config = build_cluster(2)

@@ -78,6 +78,7 @@ def test_preferred_node_starts_without_waiting_for_initdead_when_both_boot() -> 
     assert sim.vip_owners() == (0,) and not sim.had_two_owners()
 
 
+@pytest.mark.system
 @pytest.mark.rule("S3", "boot")
 def test_lone_node_waits_for_initdead_plus_a_deadtime_if_less_preferred() -> None:
     for number, extra in ((0, 0.0), (1, 0.5)):
@@ -133,6 +134,7 @@ def test_cleanup_ends_the_longer_wait_after_recent_failbacks() -> None:
     sim.until(lambda: sim.vip_owners() == (0,), normal_wait_s)
 
 
+@pytest.mark.system
 @pytest.mark.rule("heal")
 def test_fourth_failback_in_ten_minutes_waits_for_a_cleanup() -> None:
     sim = boot_both()
@@ -164,6 +166,7 @@ def test_owner_keeps_the_group_and_the_peer_is_vetoed_when_heartbeats_are_cut() 
     assert sim.vip_owners() == (0,) and decision_row(sim, 1) == "S1" and len(sim.owner_history) == 1
 
 
+@pytest.mark.system
 @pytest.mark.rule("guard", "lease")
 def test_owner_keeps_the_group_when_heartbeats_are_cut_one_way() -> None:
     for direction, owner_row, peer_row in (((0, 1), "O4", "S6"), ((1, 0), "O4", "S3")):
@@ -178,6 +181,7 @@ def test_owner_keeps_the_group_when_heartbeats_are_cut_one_way() -> None:
         assert sim.vip_owners() == (0,) and not sim.had_two_owners()
 
 
+@pytest.mark.system
 @pytest.mark.rule("O3", "0003.2", "lease", "takeover")
 def test_ping_node_outage_of_a_minute_moves_nothing() -> None:
     sim = boot_both()
@@ -371,6 +375,7 @@ def test_node_booting_with_the_service_running_does_not_disturb_the_owner() -> N
     assert sim.vip_owners() == (0,) and "httpd" not in sim.nodes[1].running and not sim.had_two_owners()
 
 
+@pytest.mark.system
 def test_node_booting_without_heartbeats_is_vetoed_by_the_live_owner() -> None:
     sim = boot_both()
     sim.power_off(1)
@@ -389,6 +394,7 @@ def test_foreign_host_delays_the_takeover_by_three_seconds_and_is_logged() -> No
     assert "vip-conflict" in sim.nodes[1].codes()
 
 
+@pytest.mark.system
 @pytest.mark.rule("S4")
 def test_isolated_non_owner_does_not_take_over() -> None:
     sim = boot_both()
@@ -427,6 +433,7 @@ def test_fencing_a_node_that_is_heard_is_refused() -> None:
     assert sim.command(1, "fence", node="node1").refused == "fence-node-alive"
 
 
+@pytest.mark.system
 @pytest.mark.rule("probe")
 def test_group_does_not_fail_back_with_auto_failback_off() -> None:
     sim = boot_both(TwoNodeSim(two_node_config(failback=False)))
@@ -523,6 +530,7 @@ def isolate(sim: TwoNodeSim, number: int) -> None:
     sim.ping_reachable[number] = sim.lan_up = False
 
 
+@pytest.mark.system
 @pytest.mark.rule("token")
 def test_newer_stored_ownership_wins_when_both_nodes_boot() -> None:
     for exclusive in (False, True):

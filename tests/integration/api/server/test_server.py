@@ -483,6 +483,7 @@ def _large_status(number: int) -> ClusterStatus:
     return msgspec.structs.replace(sample_status(), generation=number, counters={f"c{n:05}": n for n in range(20_000)})
 
 
+@pytest.mark.system
 async def test_slow_reader_skips_to_the_latest_status(server: ApiServer, path: Path) -> None:
     async with raw_client(path) as client:
         await client.request('{"id":1,"method":"subscribe"}')
@@ -531,6 +532,7 @@ async def test_stalled_reader_is_dropped_after_a_timeout(
     assert server.dropped_clients == 1
 
 
+@pytest.mark.system
 async def test_client_that_sends_without_reading_is_throttled_not_dropped(server: ApiServer, path: Path) -> None:
     async with raw_client(path) as client:
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]

@@ -79,6 +79,7 @@ def list_files_with_secret(place: Path) -> list[tuple[str, int]]:
     return [(path.parent.name, path.stat().st_mode & 0o777) for path in files]
 
 
+@pytest.mark.system
 def test_devices_are_added_one_node_at_a_time(place: Path) -> None:
     assert "fence-method-timeout" in change(place, "fence add node1 fence_pdu ip=a password=-", f"{SECRET}\n")
     assert list_files_with_secret(place) == [("secrets", 0o600)]
@@ -104,6 +105,7 @@ def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: 
     assert "fence-no-exclusive-group" not in change(place, "fence add node2 fence_pdu ip=c --replace")
 
 
+@pytest.mark.system
 def test_fallback_and_redundant_supplies_keep_their_order(place: Path) -> None:
     for words in ("ip=a", "ip=b --fallback", "ip=c --together"):
         change(place, f"fence add node2 fence_pdu {words}")
@@ -210,6 +212,7 @@ def test_agents_are_listed_and_described_without_deprecated_parameters(place: Pa
     assert hbctl(place, "fence agents ../fence_pdu")[1]["error"]["code"] == "fence-agent-invalid"
 
 
+@pytest.mark.system
 def test_alert_url_is_stored_only_in_a_private_file(place: Path) -> None:
     apprise.Apprise.instantiate("json://localhost")  # otherwise each forked hbctl loads all plugins again
     url = "http://127.0.0.1:9/secrecy"

@@ -56,6 +56,7 @@ def read_files(place: Path) -> tuple[str, str]:
     return (place / "haresources").read_text(), (place / "hbcore.yaml").read_text()
 
 
+@pytest.mark.system
 def test_group_commands_can_be_repeated(place: Path) -> None:
     change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --runs-with web")
     change(place, "group edit db --failback 'after 5m'")
@@ -72,6 +73,7 @@ def test_group_commands_can_be_repeated(place: Path) -> None:
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
+@pytest.mark.system
 def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> None:
     value = "-p 5433 # a::b=c\n'd'"
     change(place, f"resource add web named {shlex.quote(f'options={value}')} password=- --stop-timeout 2m", "x::y=z\n")
@@ -96,6 +98,7 @@ def test_positional_argument_is_set_by_name(place: Path) -> None:
     assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
 
 
+@pytest.mark.system
 def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(place: Path) -> None:
     change(place, "group edit web --add Filesystem::/dev/a::/a::ext4 --add Filesystem::/dev/b::/b::ext4")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "ambiguous-resource"
@@ -180,6 +183,7 @@ def test_change_of_a_shared_check_names_the_other_groups(place: Path) -> None:
     assert "dns" in list_findings(hbctl(place, "group check web --name uplink --fall 7 --dry-run")[1])["check-shared"]
 
 
+@pytest.mark.system
 def test_checks_are_set_changed_and_removed(place: Path) -> None:
     change(place, "resource check httpd --run 'test -e /' --user root --fall 3")
     change(place, "resource check httpd --tcp 80 --interval 5s")
@@ -198,6 +202,7 @@ def test_checks_are_set_changed_and_removed(place: Path) -> None:
     assert read_files(place)[1] == YAML
 
 
+@pytest.mark.system
 def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     change(place, f"constraint add web starts-after {DNS}")
     findings = hbctl(place, "constraint add web never-with dns --dry-run")[1]["findings"][""]

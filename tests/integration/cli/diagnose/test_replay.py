@@ -105,7 +105,7 @@ class MaliciousPickle:
         gzip.compress(pickle.dumps(MaliciousPickle())),
         gzip.compress(b"[" * 100_000 + b"\n"),
         gzip.compress(b'{"release":"1","node":"\\u001b[2J","wall_ns":0,"checkpoint":{},"format":2}\n'),
-        gzip.compress(bytes(100 << 20)),
+        gzip.compress(bytes(100 << 20), compresslevel=1),
     ],
     ids=["empty", "other", "text", "pickle", "deep", "newer", "bomb"],
 )

@@ -35,6 +35,7 @@ def parse_unit(unit: str) -> dict[str, str]:
     return dict(re.findall(r"^(\w+)=(.*)$", unit, re.M))
 
 
+@pytest.mark.system
 def test_unit_has_the_settings_that_keep_services_running(installed: Path) -> None:
     text = (installed / UNIT).read_text()
     actual = parse_unit(text)
@@ -87,6 +88,7 @@ def test_foreign_unit_file_is_not_overwritten(tmp_path: Path) -> None:
     assert not (tmp_path / "usr").exists()
 
 
+@pytest.mark.system
 def test_remove_deletes_all_installed_files(tmp_path: Path) -> None:
     assert hbctl("system", "install", "service", "--prefix", str(tmp_path)).returncode == 0
     assert hbctl("system", "install", "service", "--prefix", str(tmp_path), "--remove").returncode == 0

@@ -168,6 +168,7 @@ async def test_resource_check_runs_only_while_started_and_afresh_after_each_star
             assert [status.name for status in node.supervisor.list_statuses()] == ["group"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGSTOP], ids=lambda signum: signum.name)
 async def test_dead_or_hung_checker_is_replaced_and_its_results_are_unknown_meanwhile(
     signum: signal.Signals, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -14,6 +14,8 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 
+import pytest
+
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection
@@ -151,6 +153,7 @@ def test_gate_closes_when_its_timeout_expires() -> None:
             assert guard.read_remaining_ns(address) is None
 
 
+@pytest.mark.system
 @in_namespace
 def test_renewals_extend_the_lease_without_packet_loss() -> None:
     testbed = GuardTestbed()
@@ -384,6 +387,7 @@ def test_neighbor_only_gate_blocks_arp_and_ndp_but_not_ip_traffic() -> None:
     assert testbed.answered_probes() == set()
 
 
+@pytest.mark.system
 @in_namespace
 def test_either_direction_alone_silences_the_address() -> None:
     testbed = GuardTestbed()
@@ -562,6 +566,7 @@ def test_removing_all_gates_deletes_the_guard_tables_and_no_others() -> None:
     assert guard.verify() and other.verify()  # no gates are expected
 
 
+@pytest.mark.system
 @in_namespace
 def test_large_foreign_transaction_cannot_extend_a_gate_beyond_its_lease() -> None:
     """Loading 200,000 elements locks the ruleset. A renewal waits for it, and is rejected if that takes too long.

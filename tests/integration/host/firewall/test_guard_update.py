@@ -13,6 +13,8 @@ from collections.abc import Callable, Collection, Sequence
 from ipaddress import IPv6Address
 from unittest.mock import patch
 
+import pytest
+
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection
@@ -133,6 +135,7 @@ class UnsharedModel:
         return count
 
 
+@pytest.mark.system
 @in_namespace
 def test_random_operations_keep_each_lease_open_until_its_own_expiry() -> None:
     """Two guards renew varying sets of leases with varying timeouts, sometimes too late, and close or remove gates."""
@@ -250,6 +253,7 @@ def test_routine_renewal_of_two_small_leases_reads_no_set() -> None:
         assert renew_leases(guard, MANY[:1], (V4,)) == [RenewalResult.DONE] * 2
 
 
+@pytest.mark.system
 @in_namespace
 def test_shared_element_expiring_between_read_and_commit_fails_the_renewal() -> None:
     """The kernel rejects the commit, whether all leases are renewed or only one that stops sharing."""
@@ -280,6 +284,7 @@ def test_successor_renews_some_or_all_shared_leases() -> None:
     ] * 2 and read_shared_addresses() == {*MANY, V4}
 
 
+@pytest.mark.system
 @in_namespace
 def test_shared_leases_pass_packets_until_they_expire() -> None:
     """No packet is lost when leases begin to share. All close on time, and a new claim of one opens no other."""

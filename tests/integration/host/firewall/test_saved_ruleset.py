@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import GateManager
@@ -55,6 +56,7 @@ def reload_after_reboot_and_with_flush(testbed: GuardTestbed) -> None:
             assert without_expiry(ruleset()) == without_expiry(saved)
 
 
+@pytest.mark.system
 @in_namespace
 def test_reloaded_ruleset_filters_the_same_packets() -> None:
     testbed = GuardTestbed()

@@ -87,6 +87,7 @@ def test_stale_reply_is_not_matched_to_the_next_request() -> None:
         nft_socket.query(nftables.get_object(nftables.add_table(nftables.INET, "nowhere")))
 
 
+@pytest.mark.system
 @in_namespace
 def test_missing_reply_times_out_and_the_socket_is_reopened() -> None:
     """A socket filter drops the kernel's replies. The replacement socket has the same port ID."""

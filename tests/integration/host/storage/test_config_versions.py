@@ -129,6 +129,7 @@ def _run_with_crash(action: object, crash_at: int) -> bool:
         os._exit(0)
 
 
+@pytest.mark.system
 def test_crash_at_any_point_leaves_both_nodes_with_the_old_or_the_new_files(tmp_path: Path) -> None:
     old, new = b"node1 10.0.0.1\n", b"node1 10.0.0.2\n"
     seen = set()

@@ -204,6 +204,7 @@ def test_misspelled_directive_in_generated_file_is_reported_on_its_line() -> Non
         assert [int(line.split(":")[1]) for line in messages] == ([] if broken is None else [broken + 1]), messages
 
 
+@pytest.mark.system
 @settings(max_examples=300, deadline=None)
 @given(
     st.lists(st.tuples(st.sampled_from([*sorted(KNOWN), "", "x"]), st.text(max_size=20), st.booleans()), max_size=12)

@@ -230,6 +230,7 @@ def test_outage_of_replication_is_logged_alerted_once_and_refuses_moves_on_every
     assert [event.code.removeprefix("replica-") for event in cluster.checker.log_events[0]] == events
 
 
+@pytest.mark.system
 @WITNESSES
 def test_survivors_say_why_the_group_stays_down_without_its_only_current_copy(witnesses: int) -> None:
     cluster = Cluster(witnesses)

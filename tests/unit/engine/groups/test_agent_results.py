@@ -176,6 +176,7 @@ def boot_with_watchdog() -> Cluster:
     return Cluster(with_policy(with_watchdog(replace(base, timing=PROFILES["vm"])))).boot()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("verb", "node", "resets", "host"), [("group-move", "node2", 1, 2), ("group-stop", "", 0, 1)])
 def test_failed_stop_ends_in_a_watchdog_reset_if_another_node_waits(
     verb: str, node: str, resets: int, host: int
@@ -257,6 +258,7 @@ def test_nonexclusive_group_leaves_a_node_that_has_lost_an_agent(config: Cluster
     assert (c.fenced, c.hosts) == (0, ["node2"])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("service", [DISK, DB])
 def test_node_that_never_had_the_software_is_not_fenced(config: ClusterConfig, service: tuple[str, str]) -> None:
     c = Cluster(config)
@@ -313,6 +315,7 @@ def test_restart_in_place_survives_a_crash_after_the_failed_stop(config: Cluster
     assert c.hosts == ["node1"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("crashes_later", [False, True])
 def test_service_that_neither_runs_nor_stops_causes_no_fence_loop(config: ClusterConfig, crashes_later: bool) -> None:
     c = boot_cluster(config)
@@ -375,6 +378,7 @@ def test_dead_service_whose_stop_times_out_does_not_restart_in_place(config: Clu
     assert set(c.operations) == {"node1 stop db"}
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("has_status", [True, False])
 def test_only_a_confirmed_cleanup_replaces_a_successful_stop(config: ClusterConfig, has_status: bool) -> None:
     c = Cluster(with_policy(replace(config, fencing=()), has_status=has_status)).boot()
@@ -478,6 +482,7 @@ def test_broken_agent_on_a_standby_causes_fencing_only_when_a_start_waits(config
     assert (c.fenced, len(c.hosts)) == (1, 1)
 
 
+@pytest.mark.system
 def test_standby_with_a_broken_agent_fences_nobody_and_recovers_with_it(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
@@ -718,6 +723,7 @@ def test_stray_copy_is_stopped_although_another_script_is_missing(config: Cluste
     assert c.operations == ["node2 stop db"] and "alarm-stray-copy" in c.problems(c.second)
 
 
+@pytest.mark.system
 def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(failing=STATUS | STOP)
@@ -729,6 +735,7 @@ def test_stray_copy_is_stopped_although_another_agent_blocks_the_standby(config:
     assert (c.fenced, c.hosts) == (0, ["node1"])
 
 
+@pytest.mark.system
 def test_stray_copy_that_a_broken_agent_keeps_from_stopping_ends_in_fencing(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.second.agents[DISK] = AgentBehavior(failing=STATUS)
@@ -760,6 +767,7 @@ def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfi
     assert c.problems(c.first) == {"status-not-stopped": "warning"}
 
 
+@pytest.mark.system
 @node_local
 @pytest.mark.parametrize("is_declared", [True, False])
 def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: ClusterConfig, is_declared: bool) -> None:

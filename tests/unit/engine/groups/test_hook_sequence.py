@@ -93,6 +93,7 @@ def test_hook_that_a_daemon_crash_interrupts_runs_again(nodes: int, witnesses: i
     assert (take_hooks(sim), sim.checker.counts["hooks-interrupted"]) == (["standby", "active"], 1)
 
 
+@pytest.mark.system
 @both_modes
 def test_active_hook_is_killed_or_dropped_once_the_group_has_left(nodes: int, witnesses: int) -> None:
     sim = start(nodes, witnesses)

@@ -220,6 +220,7 @@ def test_release_is_not_repeated_while_an_operation_or_state_write_is_pending() 
     assert node.group.ownership.epoch == 10
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("wanted", [True, False])
 def test_claim_ends_without_a_new_epoch_when_stored_ownership_is_confirmed(wanted: bool) -> None:
     node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
@@ -669,6 +670,7 @@ def test_winner_of_dual_ownership_announces_its_address_again() -> None:
 # -- Duplicate node names ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 @pytest.mark.rule("probe")
 def test_cloned_node_treats_a_reply_from_its_former_mac_as_a_veto() -> None:
     """The clone hears no heartbeats, but its copied state lists the MAC address of the original machine."""

@@ -96,6 +96,7 @@ def test_command_fails_if_a_later_one_reverts_it() -> None:
     assert result(command) == ("failed", {"command-superseded"})
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("group", "runs_on"), [("web", 0), ("job", 1)])
 def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str, runs_on: int) -> None:
     sim = sim_in_state("heartbeats cut")

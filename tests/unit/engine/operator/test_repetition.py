@@ -35,6 +35,7 @@ def find_unmet(sim: TwoNodeSim, number: int, repetition: Repetition | None) -> s
     return {unmet.code for unmet in repetition.find_unmet(machine.engine.state, machine.now)}
 
 
+@pytest.mark.system
 def test_every_command_can_be_repeated_on_either_node() -> None:
     sim = two_groups()
     lines = "standby node1, online node1, takeover node2, unpin web, move web node2, unpin web, stop web, start web"

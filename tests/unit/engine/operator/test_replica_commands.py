@@ -54,6 +54,7 @@ def test_cleanup_does_not_succeed_while_the_replica_keeps_the_group_down(stale: 
     assert [condition.code for condition in unmet if condition.final] == ["why-replica-stale"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("is_peer_up", [True, False])
 def test_start_of_a_stopped_group_fails_only_without_a_current_replica(is_peer_up: bool) -> None:
     sim = boot_cluster()

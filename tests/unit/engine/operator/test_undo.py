@@ -48,6 +48,7 @@ def read_state(sim: TwoNodeSim) -> object:
     ]
 
 
+@pytest.mark.system
 def test_commands_are_undone_in_reverse_order_through_the_other_node() -> None:
     sim = two_groups()
     commands = [

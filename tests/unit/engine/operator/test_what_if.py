@@ -49,6 +49,7 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
     assert (sim.owners("httpd0"), sim.owners("mysqld1")) == ([], ["node2"])
 
 
+@pytest.mark.system
 def test_unfenced_pair_waits_only_once_for_a_group_and_its_dependent() -> None:
     config = with_ping_node(build_cluster(2, 2, exclusive_groups=2))
     first, second = config.groups

@@ -54,6 +54,7 @@ def stop_and_start(sim: MajoritySim) -> None:
     sim.run(2)
 
 
+@pytest.mark.system
 @both_kinds
 def test_pair_takes_over_only_after_fencing(config: ClusterConfig) -> None:
     sim = start(config)

@@ -149,6 +149,7 @@ def boot_alone(config: ClusterConfig, number: int) -> MajoritySim:
     return sim
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("has_devices", [False, True])
 @pytest.mark.parametrize(("number", "peer"), [(1, "node2"), (2, "node1")])
 def test_node_that_boots_alone_starts_no_database_without_an_operator(
@@ -163,6 +164,7 @@ def test_node_that_boots_alone_starts_no_database_without_an_operator(
     assert nodes_running(sim) == [f"node{number}"]
 
 
+@pytest.mark.system
 def test_node_that_has_met_its_peer_since_it_booted_takes_over() -> None:
     sim = boot_alone(with_fence_devices(database_config(2)), 2)
     sim.node(1).boot()

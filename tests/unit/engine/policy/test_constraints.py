@@ -37,6 +37,7 @@ def plan(sim: MajoritySim, node: int, command: Command) -> CommandPlan:
     return engine.plan(sim.world.now, command)
 
 
+@pytest.mark.system
 @SIZES
 def test_together_group_follows_failover_and_failback(nodes: int) -> None:
     sim = settled_sim(constrained_config(nodes, runs_with=(DB,)))
@@ -84,6 +85,7 @@ def test_plan_moves_no_group_to_the_node_being_vacated(nodes: int) -> None:
         assert moved == {DB: f"node{nodes}"}, verb
 
 
+@pytest.mark.system
 @SIZES
 def test_apart_groups_share_a_node_only_while_no_other_is_available(nodes: int) -> None:
     sim = settled_sim(constrained_config(nodes, never_with=(DB,)))
@@ -107,6 +109,7 @@ def test_apart_constraint_also_applies_to_the_referenced_group() -> None:
     )
 
 
+@pytest.mark.system
 @SIZES
 def test_after_constraint_delays_the_start_but_does_not_propagate_a_stop(nodes: int) -> None:
     sim = settled_sim(constrained_config(nodes, starts_after=(DB,)))

@@ -107,6 +107,7 @@ def test_node_that_reboots_alone_does_not_take_over_a_manual_group() -> None:
     sim.until(lambda: sim.vip_owners() == (0,), seconds=10)
 
 
+@pytest.mark.system
 def test_majority_waits_for_a_start_command_from_any_node() -> None:
     sim = MajoritySim(with_takeover_delay(build_cluster(5, witnesses=1)))
     sim.node(4).power_off()

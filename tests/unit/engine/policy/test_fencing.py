@@ -74,17 +74,9 @@ def test_partitioned_pair_fences_only_one_node() -> None:
     assert (fence_count(sim), sim.node(1).powered, sim.node(2).powered) == (1, True, False)
 
 
-@pytest.mark.parametrize(
-    ("reloads", "interval_s"),
-    [
-        ((1,), 0),
-        *(
-            pytest.param(reloads, interval_s, marks=pytest.mark.system)
-            for reloads, interval_s in (((2,), 0), ((1, 2), 0), ((2, 1), 10))
-        ),
-    ],
-)
-@pytest.mark.parametrize("groups", [1, pytest.param(2, marks=pytest.mark.system)])
+@pytest.mark.system
+@pytest.mark.parametrize(("reloads", "interval_s"), [((1,), 0), ((2,), 0), ((1, 2), 0), ((2, 1), 10)])
+@pytest.mark.parametrize("groups", [1, 2])
 def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(
     reloads: tuple[int, ...], interval_s: int, groups: int
 ) -> None:
@@ -161,6 +153,7 @@ def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner
     assert sim.checker.counts["restarted by the watchdog"] == 1
 
 
+@pytest.mark.system
 def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> None:
     sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
     sim.partition(1)
@@ -175,6 +168,7 @@ def start_hanging_probe(sim: MajoritySim, number: int) -> None:
     sim.node(number).kill_daemon()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_slow_probe_does_not_trigger_the_watchdog(nodes: int) -> None:
     """That is, until the node is isolated: the database may be running there."""
@@ -228,6 +222,7 @@ def test_fence_command_is_refused_without_a_device() -> None:
     assert plan.refused == "fence-no-device"
 
 
+@pytest.mark.system
 def test_fenced_node_that_boots_into_a_partition_starts_nothing() -> None:
     pair = with_nodes(with_fence_devices(build_cluster(3, 1, exclusive_groups=1)), ("node1", "node2"))
     sim = MajoritySim(pair)
@@ -273,6 +268,7 @@ def list_previewed_starts(sim: MajoritySim, lost_node: str) -> dict[str, str]:
     return {step.subject: step.node for step in plan.steps if step.kind == "start"}
 
 
+@pytest.mark.system
 def test_confirmation_previews_only_the_starts_that_it_causes() -> None:
     config = build_cluster(5, 2, exclusive_groups=1)
     first, second = sorted(config.groups, key=lambda group: not group.exclusive)

@@ -106,6 +106,7 @@ def test_force_quorum_is_refused_while_an_absent_node_answers(witnesses: int) ->
     assert sim.owners() == ["node2"]
 
 
+@pytest.mark.system
 @with_majority
 def test_exclusive_group_waits_until_every_absent_node_is_confirmed_off(witnesses: int) -> None:
     """The absent nodes are a working majority, so their watchdogs prove nothing."""
@@ -162,6 +163,7 @@ def test_force_quorum_is_refused_while_the_majority_relies_on_the_watchdog() -> 
     assert sim.node(1).run_command("force-quorum") == "force-watchdog"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("witnesses", "fencing"), [(0, False), (1, True)], ids=["unfenced", "fenced"])
 def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fencing: bool) -> None:
     """The returning nodes have stored that the survivor was confirmed off during an earlier outage."""
@@ -183,6 +185,7 @@ def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fenc
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 def test_returning_majority_does_not_rely_on_the_survivors_watchdog() -> None:
     sim = forced_database(watched(database_config(3, witnesses=1)))
     return_unheard(sim)
@@ -191,6 +194,7 @@ def test_returning_majority_does_not_rely_on_the_survivors_watchdog() -> None:
     assert nodes_running(sim) == ["node2"]
 
 
+@pytest.mark.system
 def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     """The survivor reports the group as stopped, but will start it without asking for votes."""
     sim = MajoritySim(build_cluster(3, groups=2, exclusive_groups=1))
@@ -202,6 +206,7 @@ def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     assert sim.owners("mysqld1") == []
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("witnesses", "returning"), [(0, 1), (1, 3)], ids=["former owner", "witness"])
 def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int, returning: int) -> None:
     config = watched(build_cluster(3, groups=2, witnesses=witnesses, exclusive_groups=1))
@@ -242,6 +247,7 @@ def test_second_survivor_neither_forces_quorum_nor_gets_the_group() -> None:
     assert (sim.owners(), sim.checker.counts["moving"]) == (["node2"], 0)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "config", [build_cluster(3), database_config(), watched(with_fence_devices(database_config()))]
 )

@@ -102,6 +102,7 @@ def sim(request: pytest.FixtureRequest) -> ColocatedGroups:
     return boot_groups(*request.param)
 
 
+@pytest.mark.system
 @every_failure
 def test_primary_avoids_the_node_until_the_failure_expires(sim: ColocatedGroups, behavior: AgentBehavior) -> None:
     sim.set_behavior(behavior, "node1")
@@ -111,6 +112,7 @@ def test_primary_avoids_the_node_until_the_failure_expires(sim: ColocatedGroups,
     assert sim.visited == ["node1", "node2", "node1"]
 
 
+@pytest.mark.system
 @every_failure
 def test_dependent_that_fails_everywhere_tries_each_node_once(sim: ColocatedGroups, behavior: AgentBehavior) -> None:
     sim.set_behavior(behavior, *sim.servers)
@@ -124,6 +126,7 @@ def test_dependent_that_fails_everywhere_tries_each_node_once(sim: ColocatedGrou
     assert sim.run(25) == ("node1", "node1")
 
 
+@pytest.mark.system
 def test_pinned_primary_moves_and_returns_after_a_cleanup(sim: ColocatedGroups) -> None:
     sim.command("group-move", DB, "node2")
     sim.run(15)
@@ -167,6 +170,7 @@ def test_fault_moves_the_primary_only_after_the_grace_period(sim: ColocatedGroup
     assert sim.visited == ["node1", "node2"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("group", [DB, APP])
 def test_nothing_moves_during_maintenance(sim: ColocatedGroups, group: str) -> None:
     sim.command("maintenance-on", group)
@@ -186,6 +190,7 @@ def test_maintenance_of_the_dependent_causes_no_failback(sim: ColocatedGroups) -
     assert sim.visited == ["node1", "node2"]
 
 
+@pytest.mark.system
 def test_failover_skips_a_node_that_cannot_run_the_dependent() -> None:
     sim = ColocatedGroups(3, 0)
     sim.set_problem("node2", "script-missing-here")
@@ -196,6 +201,7 @@ def test_failover_skips_a_node_that_cannot_run_the_dependent() -> None:
     assert sim.visited == ["node1", "node3"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, pytest.param(3, marks=pytest.mark.slow)])
 def test_failed_stop_of_a_dependent_ends_in_fencing(nodes: int) -> None:
     sim = ColocatedGroups(nodes, 0, fencing=True)
@@ -203,6 +209,7 @@ def test_failed_stop_of_a_dependent_ends_in_fencing(nodes: int) -> None:
     assert sim.run(40) == ("node2", "node2")
 
 
+@pytest.mark.system
 def test_failed_stop_of_a_dependent_spares_a_primary_with_delayed_failover() -> None:
     sim = ColocatedGroups(2, 0, {DB: {"takeover_delay_ns": 600 * SECOND}}, fencing=True)
     sim.set_behavior(AgentBehavior(failing=frozenset({"start", "stop"})), "node1")
@@ -225,6 +232,7 @@ def test_lost_agent_moves_the_primary_if_the_dependent_can_follow(
     assert sim.run(55) == expected
 
 
+@pytest.mark.system
 def test_dependents_that_fail_on_different_nodes_do_not_take_turns() -> None:
     sim = ColocatedGroups(2, 0, {THIRD: {"runs_with": (DB,)}})
     sim.set_behavior(FAILS_TO_START, "node1")
@@ -233,6 +241,7 @@ def test_dependents_that_fail_on_different_nodes_do_not_take_turns() -> None:
     assert sim.visited == ["node1", "node2"]
 
 
+@pytest.mark.system
 def test_chain_returns_to_the_node_that_runs_most_of_it() -> None:
     sim = ColocatedGroups(2, 0, {THIRD: {"runs_with": (APP,)}})
     sim.set_behavior(FAILS_TO_START, "node1", group=THIRD)
@@ -253,6 +262,7 @@ def test_failure_does_not_separate_two_primaries(prefer: tuple[str, ...], expect
     assert sim.run(20) == (expected, expected)
 
 
+@pytest.mark.system
 def test_failback_waits_for_the_mandatory_check_of_a_dependent() -> None:
     check = CheckDef("backend", CheckKind.TCP, "192.0.2.1:80")
     sim = ColocatedGroups(2, 0, {APP: {"checks": (check,), "all_fail": AllFail.STOP}})

@@ -43,6 +43,7 @@ def plan(sim: MajoritySim, verb: CommandVerb, node: str) -> CommandPlan:
     return machine.engine.plan(machine.now, Command(verb, node, GROUP))
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_group_follows_each_election_and_followers_are_no_problem(nodes: int) -> None:
     sim = start(nodes, 2)

@@ -86,6 +86,7 @@ def test_address_stays_up_across_a_stop_of_hbcored_and_is_guarded_again(nodes: i
     assert sim.owners() == ["node2"]
 
 
+@pytest.mark.system
 @both_modes
 def test_stopped_service_is_left_alone_and_started_afterwards(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
@@ -100,6 +101,7 @@ def test_stopped_service_is_left_alone_and_started_afterwards(nodes: int, witnes
     )
 
 
+@pytest.mark.system
 @every_topology
 def test_dead_owner_is_neither_fenced_nor_replaced_until_confirmed_off(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
@@ -126,6 +128,7 @@ def test_rebooted_owner_starts_nothing(nodes: int, witnesses: int) -> None:
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 @every_topology
 def test_duplicate_prevents_the_exit_and_a_moved_instance_is_adopted(nodes: int, witnesses: int) -> None:
     config = database_config(nodes, witnesses=witnesses)
@@ -206,6 +209,7 @@ def test_node_that_forgot_the_maintenance_does_not_take_over(nodes: int, witness
     assert sim.owners() == ["node1"]
 
 
+@pytest.mark.system
 def test_node_with_a_restored_disk_stops_a_found_instance_before_it_hears_a_peer() -> None:
     """In this run, the database is started by hand on node3 just after it boots from a disk without the maintenance."""
     result = lifecycle_scenario.run_seed(944)

@@ -107,6 +107,7 @@ def test_witness_loss_moves_nothing() -> None:
     assert (sim.owners(), sim.checker.downtimes) == (["node1"], [])
 
 
+@pytest.mark.system
 def test_owner_that_loses_the_ping_node_hands_over_and_later_fails_back() -> None:
     """The heartbeats still arrive."""
     sim = MajoritySim(with_ping_node(build_cluster(4, witnesses=1)))
@@ -314,6 +315,7 @@ def test_rebooted_owner_starts_nothing_on_its_stored_vote(partitioned: bool, dae
     assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node2"], ["node2"])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("watchdog", [False, True])
 def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) -> None:
     config = database_config()
@@ -340,6 +342,7 @@ def test_two_nodes_that_find_resources_running_agree_on_one_owner(nodes: tuple[i
     assert nodes_running(sim, PROXY) == nodes_running(sim)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("fault", ["stop fails", "partition"])
 def test_group_found_running_blocks_a_start_until_its_node_is_off(fault: str) -> None:
     sim = cold_start(database_config())
@@ -392,6 +395,7 @@ def test_restarted_owner_obeys_a_stop_command(kill: Callable[[SimMachine], None]
     assert nodes_running(sim) == []
 
 
+@pytest.mark.system
 def test_found_resource_does_not_override_a_manual_takeover() -> None:
     sim = MajoritySim(with_takeover_delay(database_config(5)))
     sim.node(1).power_off()
@@ -404,6 +408,7 @@ def test_found_resource_does_not_override_a_manual_takeover() -> None:
     assert (nodes_running(sim), nodes_running(sim, PROXY)) == ([], [])
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("agent", BROKEN_PROBES)
 def test_inconclusive_probe_blocks_an_exclusive_group(agent: AgentBehavior) -> None:
     sim = cold_start(database_config())
@@ -491,6 +496,7 @@ def test_added_group_starts_elsewhere_if_its_preferred_node_does_not_become_read
     assert nodes_running(sim) == ["node1"]
 
 
+@pytest.mark.system
 def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
     sim = MajoritySim(with_fence_devices(database_config(5)))
     sim.node(5).agents[DB] = AgentBehavior(hanging=STATUS)

@@ -53,6 +53,7 @@ class ReconfigurableSim(MajoritySim):
         return refusals
 
 
+@pytest.mark.system
 def test_pair_gains_a_witness_and_a_server_without_downtime() -> None:
     pair = ALL_NODES[:2]
     sim = ReconfigurableSim(with_nodes(FULL_CLUSTER, pair))
@@ -88,6 +89,7 @@ DATABASE = with_ping_node(database_config())
 VOTING_PAIR = with_nodes(DATABASE, ALL_NODES[:2], majority=True)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("fault", ["down", "silent"])
 def test_isolated_owner_stops_before_a_peer_in_two_node_mode_takes_over(fault: str) -> None:
     sim = MajoritySim(VOTING_PAIR)

@@ -173,6 +173,7 @@ def test_random_heartbeats_with_a_valid_nonce_are_classified_without_errors(seed
                 assert len(encode(effect.heartbeat, KEY)) < 1400
 
 
+@pytest.mark.system
 def test_random_header_fields_do_not_crash_pulse() -> None:
     """With a leaked key or `crc`, an attacker controls every field, and can send 65 heartbeats with sequence 0."""
     for seed in range(200):

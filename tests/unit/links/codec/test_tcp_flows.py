@@ -160,6 +160,7 @@ def in_bounds(page: FlowPage) -> bool:
     )
 
 
+@pytest.mark.system
 def test_corrupted_datagrams_decode_within_limits_or_are_rejected() -> None:
     rng = random.Random(694)
     pool = []
