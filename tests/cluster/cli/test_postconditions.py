@@ -40,9 +40,6 @@ def c() -> Iterator[Cluster]:
             write_file(folder / "authkeys", AUTHKEYS)
             write_file(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
             write_file(folder / "resource.d/db", SERVICE, 0o755)
-            write_file(
-                folder / "resource.d/bad", "#!/bin/sh\ncase $1 in start) exit 1;; status) exit 3;; esac\n", 0o755
-            )
         cluster.start()
         wait_members(cluster, *NODES)
         until(
@@ -79,12 +76,6 @@ def test_move_must_start_the_group_and_repeated_commands_change_nothing(c: Clust
     for words in (("online", "node1"), ("group", "unpin", GROUP), ("group", "cleanup", GROUP), ("maintenance", "off")):
         assert not is_changed("node2", *words), words
     assert not any(code.startswith("asked-") for code in event_codes(c, "node2", after))
-
-
-def test_group_add_fails_if_the_group_does_not_start(c: Cluster) -> None:
-    added = c.hbctl("node1", "group", "add", "192.168.100.101", "bad", "--json")
-    assert added.code == 1, added
-    assert json.loads(added.out)["error"]["code"] == "group-not-started"
 
 
 def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) -> None:

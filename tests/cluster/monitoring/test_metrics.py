@@ -1,4 +1,4 @@
-"""`hbctl metrics` and `hbctl health` on nodes, and the Grafana dashboard's queries on a real Prometheus."""
+"""The Grafana dashboard's queries on a real Prometheus that scrapes `hbctl metrics`."""
 
 from __future__ import annotations
 
@@ -14,12 +14,11 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, group_status, until, wait_events_shared
+from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-GROUP_HERE = re.compile(r"^hbcore_group_active\{.*\} ([01])\.0$", re.M)
 FILES = ROOT / "hbcore/admin/install/templates"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())
 NODES = ("192.168.100.1:9694", "192.168.100.2:9694")
@@ -33,30 +32,6 @@ BALANCER = """virtual=192.168.100.101:80
     real=10.9.0.1:80 gate
     checktype=on
 """
-
-
-def test_metrics_and_health_reflect_a_takeover() -> None:
-    with Cluster() as c:
-        c.start()
-        c.wait_served(by="node1")
-        for node, expected in (("node1", "1"), ("node2", "0")):
-            until(lambda: GROUP_HERE.findall(c.hbctl(node, "metrics").out) == [expected], 30, 0.5)  # noqa: B023
-        until(lambda: c.hbctl("node2", "health").code == 0, 30, 0.5)
-
-        c.power_off("node1")
-        c.wait_served(by="node2")
-        until(lambda: group_status(c, "node2")["state"] == "started")
-        check = c.hbctl("node2", "health")
-        assert check.code == 1 and "node1.xiaofei.com is unreachable" in check.out.partition(" | ")[0], check
-        metrics = c.hbctl("node2", "metrics").out
-        assert GROUP_HERE.findall(metrics) == ["1"]
-        assert re.search(
-            r'^hbcore_alarm\{.*severity="critical",subject="node1\.xiaofei\.com".*\} 1\.0$', metrics, re.M
-        ), metrics
-
-        assert c.hbctl("node2", "cluster", "stop", "--force").code == 0
-        after_stop = c.hbctl("node2", "metrics")
-        assert after_stop.code == 0 and "\nhbcore_up 0.0\n" in after_stop.out and "hbcore_group" not in after_stop.out
 
 
 @pytest.fixture

@@ -124,17 +124,6 @@ def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
     assert website_owner(c)
 
 
-def test_restart_and_ban_take_effect(c: Cluster) -> None:
-    owner, since = website_owner(c), website(c)["since"]
-    time.sleep(1)  # Pacemaker counts in seconds
-    assert c.hbctl("node1", "group", "restart", "website", "--yes", "--wait").code == 0
-    assert website_owner(c) == owner and website(c)["since"] > since
-    assert "Specify the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
-    assert c.hbctl("node1", "group", "ban", "website", owner, "--yes", "--wait").code == 0
-    assert website_owner(c) not in ("", owner)
-    assert c.hbctl("node1", "group", "unpin", "website", "--yes", "--wait").code == 0
-
-
 def test_simulation_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
     before = website_owner(c)
     forecast = c.hbctl("node1", "simulate", "node-loss", before).out

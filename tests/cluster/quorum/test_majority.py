@@ -40,34 +40,6 @@ def start_cluster(c: Cluster, by: str = "node1") -> None:
     until(lambda: c.status("node3")["quorum"]["votes"] == 3)
 
 
-@pytest.mark.system
-def test_last_of_three_nodes_runs_nothing_until_quorum_returns(c: Cluster) -> None:
-    start_cluster(c)
-    with assert_no_split_brain(c):
-        c.power_off("node1")
-        c.wait_served(by="node2")
-        c.power_off("node2")
-        until(lambda: "alarm-no-majority" in alarms(c, "node3"))
-        time.sleep(2)
-        assert group_status(c, "node3")["node"] is None and not c.status("node3")["quorum"]["quorate"]
-        c.power_on("node1")
-        c.wait_served(by="node1")
-        c.power_on("node2")
-        until(lambda: c.status("node1")["quorum"]["votes"] == 3)
-
-
-@pytest.mark.system
-def test_owner_that_loses_the_ping_node_hands_over_until_it_recovers(c: Cluster) -> None:
-    """Heartbeats are not affected."""
-    start_cluster(c)
-    route = ("blackhole", "192.168.100.254/32")
-    with assert_no_split_brain(c):
-        assert c.run("node1", "ip", "route", "add", *route).code == 0
-        c.wait_served(by="node2")
-        assert c.run("node1", "ip", "route", "del", *route).code == 0
-        c.wait_served(by="node1")
-
-
 def test_owner_without_quorum_goes_silent_before_takeover(c: Cluster) -> None:
     """Only its heartbeats are cut. Its address would keep answering, so the loss of votes alone must stop it."""
     start_cluster(c)

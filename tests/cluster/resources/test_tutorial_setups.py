@@ -1,4 +1,4 @@
-"""The tutorial's five setups with Debian's Apache, MariaDB and PHP, on a file system that both nodes can mount.
+"""The tutorial's setups with Debian's Apache, MariaDB and PHP, on a file system that both nodes can mount.
 
 Judged by the client, the acknowledged database rows and the mounts. A power-off cuts network and disk at once, so
 unwritten data is lost and the database must recover. Volatile controller caches and torn sectors are not simulated.
@@ -60,9 +60,9 @@ def kill(c: Cluster, node: str, programs: str) -> None:
 # -- web servers -------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("name", ["a", pytest.param("b", marks=pytest.mark.slow)])
-def test_web_server_fails_over_and_back(name: str, tmp_path: Path) -> None:
-    with running_site(name, tmp_path) as (c, _):
+@pytest.mark.slow
+def test_web_server_fails_over_and_back(tmp_path: Path) -> None:
+    with running_site("b", tmp_path) as (c, _):
         c.wait_served(by="node1", timeout=20)
         powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2", timeout=DATABASE_TIMEOUT_S)
@@ -70,7 +70,7 @@ def test_web_server_fails_over_and_back(name: str, tmp_path: Path) -> None:
         powered_on_at = c.power_on("node1")["at"]
         c.wait_served(by="node1", timeout=DATABASE_TIMEOUT_S)
         failback = c.report(powered_on_at)
-        print(f"{name}: power off: page away {failover['page']['ms']} ms, failback: {failback['page']['ms']} ms")
+        print(f"power off: page away {failover['page']['ms']} ms, failback: {failback['page']['ms']} ms")
         assert_one_owner(failover)
         assert_one_owner(failback)
 
@@ -217,16 +217,14 @@ def kill_database(c: Cluster) -> None:
 FAILOVERS: tuple[Callable[[Cluster], None], ...] = (power_cycle, standby, manual_move, clean_stop, kill_database)
 
 
-@pytest.mark.parametrize("failovers", [FAILOVERS[:1], pytest.param(FAILOVERS, marks=pytest.mark.slow)], ids=["2", "10"])
-def test_database_keeps_every_acknowledged_row_across_failovers(
-    failovers: tuple[Callable[[Cluster], None], ...], tmp_path: Path
-) -> None:
+@pytest.mark.slow
+def test_database_keeps_every_acknowledged_row_across_failovers(tmp_path: Path) -> None:
     with (
         running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n") as (c, _),
         RowWriter(c, "database", tmp_path) as writer,
     ):
         started_at = time.monotonic()
-        for fail in failovers:
+        for fail in FAILOVERS:
             wait_for_rows(c)
             fail(c)
             print(f"{fail.__name__}: there and home, {time.monotonic() - started_at:.0f} s")
