@@ -12,7 +12,7 @@ import pytest
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.queries import HOST, net_outage_ms, reset_cluster, until
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.slow
 
 NODE1, NODE2 = HOST["node1"], HOST["node2"]
 

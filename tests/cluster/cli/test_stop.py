@@ -66,9 +66,10 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     assert owner(c, node) is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "settings"),
-    [(THREE[:2], ""), pytest.param(THREE, "witness: [node3]\n", marks=pytest.mark.slow)],
+    [(THREE[:2], ""), (THREE, "witness: [node3]\n")],
     ids=["two", "witness"],
 )
 def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, ...], settings: str) -> None:
@@ -101,6 +102,7 @@ def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] in ("stopped", "failed")
 
 
+@pytest.mark.slow
 def test_stop_fails_if_the_takeover_is_not_confirmed_in_time() -> None:
     with running_cluster(THREE[:2], resource="only-node1") as c:
         script = "#!/bin/sh\n[ $1 != start ] || exec sleep 600\necho stopped\n"

@@ -67,7 +67,7 @@ def stop_hbcored(c: Cluster, node: str) -> None:
     until(lambda: not c.pids(node, "hbcore"), 30)
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> None:
     with start_pair(has_tunnel_key=False) as c:
         for node in NODES:

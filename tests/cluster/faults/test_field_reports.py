@@ -111,7 +111,7 @@ CASES: tuple[Callable[[Cluster], None], ...] = (
     interface_is_down_at_startup,
     second_interface_in_the_same_subnet,
 )
-QUICK = (addresses_are_flushed, interface_is_down_at_startup)
+QUICK = (addresses_are_flushed,)
 STOPPED = (address_added_manually_before_the_start,)  # the group is stopped on purpose, so the outage is not limited
 DUPLICATE_REPLIES = (  # two hosts answer briefly, or one host answers on two interfaces
     address_added_manually_on_the_peer,

@@ -56,7 +56,7 @@ def run_hbctl(cluster: Cluster, *arguments: str) -> str:
     return result.out
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
     with running_demo("node1", "node2") as cluster:
         assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""

@@ -107,6 +107,7 @@ def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
         tmux.shows("$ hbctl lb add 10.9.0.3 --service 192.168.100.101:80", "ldirectord.cf +1 -0")
 
 
+@pytest.mark.slow
 def test_hung_load_balancer_process_is_replaced(pair: Cluster) -> None:
     """Otherwise the node could not balance after a failover."""
     wait_states(pair, "up", "up")

@@ -274,6 +274,7 @@ def test_foreign_real_server_that_answers_arp_is_reported_with_the_fix(both: tup
     until(lambda: code not in alarms(c, "node1"), 30)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("both", [BALANCER], indirect=True)  # Linux sends no advertisements for IPv6 addresses on lo
 def test_node_that_answers_arp_from_lo_is_reported_and_the_group_stays(both: tuple[Cluster, str]) -> None:
     c, ip = both

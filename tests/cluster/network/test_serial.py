@@ -117,6 +117,7 @@ def test_unplugged_owner_hands_over_through_the_serial_link(c: Cluster) -> None:
         c.wait_served(by="node1", timeout=30)
 
 
+@pytest.mark.slow
 def test_commands_reach_the_peer_over_the_serial_link(c: Cluster) -> None:
     c.cut_heartbeats()
     assert c.hbctl("node2", "standby", "node1", "--wait").code == 0

@@ -333,6 +333,7 @@ def events(c: Cluster) -> list[str]:
 BROKEN_FENCE_AGENT = "stonith:fence_legacy::plugin=none"
 
 
+@pytest.mark.slow
 def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
     preview = c.hbctl("node1", "group", "add", "192.168.100.101/24", "ocf:heartbeat:Dummy", "--dry-run")

@@ -111,6 +111,7 @@ def test_resources_and_constraints_are_edited_and_repeating_changes_nothing(c: C
     change("group", "delete", "mail")
 
 
+@pytest.mark.slow
 def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
     before = c.run("node1", "cibadmin", "--query", "--scope", "configuration").out
     assert c.hbctl("node1", "group", "add", IP, DUMMY, "--dry-run").code == 0
@@ -130,6 +131,7 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
     assert c.run("node1", "cibadmin", "--query", "--scope", "configuration").out == before
 
 
+@pytest.mark.slow
 def test_apply_keeps_unrelated_changes_and_rejects_conflicting_ones(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201: a tool wrote back the whole configuration, reverting concurrent changes."""
     request: dict[str, Any] = {"type": "add-group", "resources": [IP, DUMMY], "settings": {"name": "shop"}}
@@ -192,6 +194,7 @@ def test_caller_cannot_inject_arguments_into_pacemaker_tools(c: Cluster) -> None
     assert c.run("node1", "test", "-e", "/run/evil").code == 1
 
 
+@pytest.mark.slow
 def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
     """ClusterLabs/pacemaker#3210 and pcs#954: the tools reported success although nothing had happened."""
     owner = website_owner(c)

@@ -64,7 +64,7 @@ def test_frozen_owner_goes_silent_before_the_majority_takes_over(c: Cluster) -> 
         assert not c.report(frozen)["two_owners"]
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_planned_move_and_failback_on_three_nodes_cause_only_a_short_outage(c: Cluster) -> None:
     start_cluster(c)
     with assert_no_split_brain(c):
@@ -117,7 +117,7 @@ def test_daemon_crashes_and_hot_restarts_on_three_nodes_lose_no_requests(c: Clus
             assert_nothing_lost(c.report(started_at))
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster) -> None:
     write_config(c, f"{WITNESS}groups:\n  192.168.100.100: {{failover: manual}}\n")
     start_cluster(c)

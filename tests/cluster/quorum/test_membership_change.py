@@ -63,6 +63,7 @@ def test_removal_of_a_witness_asks_for_no_fence_device(c: Cluster) -> None:
     assert preview.code == 0 and "node-not-fenced" not in preview.out, preview
 
 
+@pytest.mark.slow
 def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
     """Three nodes become two, then one of those loses power and is replaced. Heartbeats use unicast."""
     write_config(c, NODES[:3], ha_cf=UCAST)

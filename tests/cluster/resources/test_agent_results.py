@@ -99,7 +99,7 @@ def test_group_leaves_a_node_where_its_service_dies_after_each_start(topology: T
 
 
 @NEEDS_OCF_AGENTS
-@on_topologies(system=(PAIR,), slow=(THREE_NODES,))
+@on_topologies(slow=(PAIR, THREE_NODES))
 def test_group_starts_after_a_blackout_despite_a_failed_probe(topology: Topology) -> None:
     with build_cluster(topology) as c:
         use_resources(c, ANYTHING)

@@ -63,7 +63,7 @@ groups:
         assert status["groups"][0]["health"] == dict.fromkeys(HOST.values(), "passing")
 
 
-@pytest.mark.system
+@pytest.mark.slow
 @pytest.mark.needs("haproxy")
 @pytest.mark.timeout(240)
 def test_address_follows_haproxy_without_an_operator(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ from tests.support.tui import group_form
 from tests.support.tui.group_form import THIRD_VIP
 from tests.support.tui.tmux import APPLY_BUTTON, NARROW, Tmux, has_dialog
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.slow
 
 SECOND_VIP = "192.168.100.101"
 TOKEN = "tok3nofthehook"
@@ -118,7 +118,6 @@ def test_alert_recipient_is_tested_before_it_is_saved(c: Cluster, tui: Tmux, tmp
             stop.touch()
 
 
-@pytest.mark.slow
 def test_constraint_is_added_by_mouse_and_removed(c: Cluster, tui: Tmux) -> None:
     open_section(tui, "Constraints", "OTHER GROUP")
     tui.click("a Add")
@@ -132,7 +131,6 @@ def test_constraint_is_added_by_mouse_and_removed(c: Cluster, tui: Tmux) -> None
     until(lambda: not any("runs_with" in text for text in read_on_all_nodes(c, "hbcore.yaml")), 60)
 
 
-@pytest.mark.slow
 def test_file_is_edited_on_all_nodes(c: Cluster, tui: Tmux) -> None:
     open_section(tui, "Files", "LINES")
     tui.select("haresources")
@@ -142,7 +140,6 @@ def test_file_is_edited_on_all_nodes(c: Cluster, tui: Tmux) -> None:
     assert all(text.startswith("#edited\n") for text in read_on_all_nodes(c, "haresources"))
 
 
-@pytest.mark.slow
 def test_resource_is_disabled_and_enabled(c: Cluster, tui: Tmux) -> None:
     tui.select("web")
     tui.press("Right")
@@ -156,7 +153,6 @@ def test_resource_is_disabled_and_enabled(c: Cluster, tui: Tmux) -> None:
     c.wait_served(by="node1")
 
 
-@pytest.mark.slow
 def test_one_resource_is_restarted(c: Cluster, tui: Tmux) -> None:
     before, started = web_pids(c), time.monotonic()
     tui.select("web")
@@ -169,7 +165,6 @@ def test_one_resource_is_restarted(c: Cluster, tui: Tmux) -> None:
     assert all(part["lost"] <= 0 for part in c.report(started)["undisturbed"]), "the address must stay up"
 
 
-@pytest.mark.slow
 def test_http_check_is_added_to_a_running_group(c: Cluster, tui: Tmux) -> None:
     before = web_pids(c)
     tui.select("web")
@@ -183,7 +178,6 @@ def test_http_check_is_added_to_a_running_group(c: Cluster, tui: Tmux) -> None:
     undo_last_change(tui)
 
 
-@pytest.mark.slow
 def test_preferred_node_and_monitor_interval_are_changed_in_the_wizard(c: Cluster, tui: Tmux) -> None:
     group_form.open_editor(tui, "web")
     tui.shows("> Name")
@@ -202,7 +196,6 @@ def test_preferred_node_and_monitor_interval_are_changed_in_the_wizard(c: Cluste
     wait_for_group(c, "web", state="started", node=HOST["node1"])
 
 
-@pytest.mark.slow
 def test_deadtime_is_changed_and_undone_from_the_history(c: Cluster, tui: Tmux) -> None:
     def read_deadtimes() -> list[int]:
         return [c.status(node)["local_settings"]["timers"]["deadtime_ns"] for node in HOST]
@@ -225,7 +218,6 @@ def test_deadtime_is_changed_and_undone_from_the_history(c: Cluster, tui: Tmux) 
     assert web_pids(c) == pids
 
 
-@pytest.mark.slow
 def test_preview_warns_only_of_a_new_address_that_another_host_answers_for(c: Cluster, tui: Tmux) -> None:
     def list_used(*arguments: str) -> set[str]:
         result = c.hbctl("node2", "--json", "group", *arguments, "--dry-run")

@@ -16,7 +16,7 @@ from tests.support.tui.terminal import Terminal
 from tests.support.tui.tmux import NARROW, TIMEOUT_S, Tmux
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_hints_lead_through_a_failover_and_a_hang_and_quitting_leaves_no_process() -> None:
     with Tmux(["--demo"], NARROW) as tmux:
         tmux.shows("Starting the demo")

@@ -13,7 +13,7 @@ from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui.tmux import NARROW, Tmux, has_dialog
 
-pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 INSTALL_AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 APPLY_TIMEOUT_S = 150.0  # a change reloads both daemons in turn
@@ -69,7 +69,6 @@ def test_fence_device_is_tested_added_tested_again_and_removed(pair: Cluster) ->
         tmux.shows("node1 has no fence device")
 
 
-@pytest.mark.slow
 def test_second_link_is_added_and_removed(pair: Cluster) -> None:
     before = read_files(pair, "ha.cf")
     for node in HOST:

@@ -9,7 +9,7 @@ import pytest
 from tests.support.cluster.harness import Cluster
 from tests.support.tui.tmux import NARROW, Tmux
 
-pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 
 def matrix_rows(screen: str) -> dict[str, list[str]]:

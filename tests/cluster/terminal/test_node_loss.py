@@ -37,6 +37,7 @@ def wait_for_standby(tmux: Tmux) -> None:
     tmux.press_until("Escape", lambda screen: "node2 sees" not in screen)
 
 
+@pytest.mark.slow
 @pytest.mark.needs("sshd", "ssh", "ssh-keygen")
 def test_failover_is_shown_through_another_node_when_the_ssh_target_loses_power(tmp_path: Path) -> None:
     """The client has only node2's network, and cannot resolve any node's name."""

@@ -15,7 +15,7 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import net_outage_ms
 from tests.support.tui.tmux import NARROW, Tmux
 
-pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
+pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 HARMLESS = "safely rebooted"
 

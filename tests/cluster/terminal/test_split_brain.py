@@ -61,6 +61,7 @@ def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> No
             until(lambda node=node: any(REASON in ack["reason"] for ack in c.status(node)["acknowledged"]), 30)  # type: ignore[misc]
 
 
+@pytest.mark.slow
 def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         c.start()
