@@ -23,7 +23,7 @@ from tests.support.tui.group_form import SECOND_VIP
 from tests.support.tui.switchover import assert_switchover
 from tests.support.tui.tmux import NARROW, WIDE, Tmux, get_selected_rows, has_dialog
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 PACEMAKER = pytest.param(
     "pacemaker",
     marks=[
@@ -47,7 +47,7 @@ class Engine(Struct):
     site: str
 
 
-@pytest.fixture(params=["hbcore", PACEMAKER])
+@pytest.fixture(params=[pytest.param("hbcore", marks=pytest.mark.slow), PACEMAKER])
 def engine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Engine]:
     if request.param == "hbcore":
         with Cluster(config=copy_with_strong_key(tmp_path, TEMPLATE_DIR)) as c:
@@ -121,6 +121,7 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         wait_for_owner(other)
 
 
+@pytest.mark.slow
 def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None:
     c, site = engine.c, engine.site
     node = owner(c, site)
@@ -150,6 +151,7 @@ def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None
         c.wait_served(by=node)
 
 
+@pytest.mark.slow
 def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) -> None:
     c, site = engine.c, engine.site
     other = owner(c, site)
@@ -169,6 +171,7 @@ def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) ->
         c.wait_served(by=node)
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 def test_same_keys_add_reorder_and_delete_a_group_on_each_backend(engine: Engine) -> None:
