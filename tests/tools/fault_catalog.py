@@ -1,4 +1,4 @@
-"""Inject sixty faults into a running cluster and record the first message that an administrator sees for each.
+"""Inject common faults into a running cluster and record the first message that an administrator sees for each.
 
     python -m tests.tools.fault_catalog [WORD]
 
@@ -230,7 +230,6 @@ FAULTS = [
           command=("hbctl", "doctor"), undo=UNBLOCK),
     Fault("port", "keepalived is also running.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
           "keepalived"),
-    Fault("port", "The control socket is deleted. It is back within 5 s.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
 ]  # fmt: skip
 
 
@@ -290,8 +289,10 @@ def read_first_message(cluster: Cluster, fault: Fault) -> str:
 
 
 def extract_status_message(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
-    """Return the worst unresolved incident with its first detail, or else the first reason for a state."""
-    messages = [
+    """Return why a node is stopped, the worst unresolved incident with its first detail, or the reason for a state."""
+    # The incident of a stopped node only says that it is offline. The node's own line has the cause.
+    messages = [reason.text for node in status.nodes for reason in node.reasons if reason.code == "node-stopped"]
+    messages += [
         ". ".join([incident.title.text, *(detail.text for detail in incident.details[:1])])
         for incident in list_incidents(status, events)
         if incident.state != "ok"
