@@ -313,8 +313,8 @@ class GroupLifecycle:
 
     @property
     def has_instance(self) -> bool:
-        """True if a resource is running, or has failed and has not been stopped yet."""
-        return any(entry.state in (ResourcePhase.STARTED, ResourcePhase.FAILED) for entry in self.resources)
+        """True if a resource is starting, running or has failed, until its stop has completed."""
+        return any(entry.state not in (ResourcePhase.UNKNOWN, ResourcePhase.STOPPED) for entry in self.resources)
 
     @property
     def is_managed(self) -> bool:

@@ -297,10 +297,15 @@ class PeerView(Struct):
         """Like `does_not_hear_us`, but False just after an outage, whose first heartbeats cannot have an echo yet."""
         return self.does_not_hear_us(now_ns) and self.heard_for_ns(now_ns) >= ONE_WAY_ALARM_NS
 
+    @property
+    def _effective_deadtime_ns(self) -> int:
+        """The longer of this node's deadtime and the peer's, which differ while the timing is being changed."""
+        return max(self.timing.deadtime_ns, self.deadtime_ns)
+
     def lost_at_ns(self) -> int:
         """Return the time at which the peer counts as lost if no further heartbeat arrives."""
         if not self._lost_at_ns:
-            deadtime_ns = max(self.timing.deadtime_ns, self.deadtime_ns)
+            deadtime_ns = self._effective_deadtime_ns
             if self.heard_ns:
                 self._lost_at_ns = max(self.heard_ns, self.stall_end_ns) + deadtime_ns
             else:
@@ -360,11 +365,11 @@ class PeerView(Struct):
         """
         if self.left:
             return False
-        return not self.heard_ns or self.silent_ns(now_ns) >= max(self.timing.deadtime_ns, self.deadtime_ns)
+        return not self.heard_ns or self.silent_ns(now_ns) >= self._effective_deadtime_ns
 
     def is_departure_stale(self, now_ns: int) -> bool:
         """True if the peer shut down cleanly at least a deadtime ago, so it may have restarted unnoticed."""
-        return self.left and now_ns - self.left_ns >= max(self.timing.deadtime_ns, self.deadtime_ns)
+        return self.left and now_ns - self.left_ns >= self._effective_deadtime_ns
 
     def not_two_way_ns(self, now_ns: int) -> int:
         """Return the time since the peer last showed that it hears this node, or else since this view was created."""

@@ -10,7 +10,7 @@
     L3  A live peer is not declared lost.
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     D   DRBD loses no acknowledged write (see `replication`).
-    O   A service starts after its predecessors (see `start_order`).
+    O   A service starts after its predecessors, and a group is idle only after its last stop (see `start_order`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 

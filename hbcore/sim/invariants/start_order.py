@@ -1,7 +1,8 @@
 """Check invariant O: a service starts after its predecessors, and with a record (docs/decisions/0045).
 
 The check uses what really runs on the machine, not what the engine believes. A predecessor may have died unnoticed, so
-its absence counts only if the cluster has stopped it.
+its absence counts only if the cluster has stopped it. A group must not be idle, which tells the peers that they may
+start it, while one of its resources still has a record or is being stopped.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import GroupDef
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
 
@@ -25,6 +27,9 @@ class StartOrderChecker:
         self._stopped: set[tuple[str, str, str]] = set()  # (node, group, resource) whose last operation was a stop
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
+        for group in engine.state.groups.values():
+            if group.phase is GroupPhase.IDLE and any(entry.may_run for entry in group.lifecycle.resources):
+                self._record_violation("O", group.name, f"{machine.name} is idle while a resource may be running")
         records = machine.kernel.records
         for effect in effects:
             if type(effect) is WriteRecord:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import argparse
 import gc
 import os
+import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
@@ -78,17 +79,20 @@ class Outcome(Struct, frozen=True):
 
 
 def run_seed(name: str, seed: int, revision: str) -> Outcome:
-    """Run one seed of a scenario, also checking the health invariant."""
+    """Run one seed of a scenario, also checking the health invariant. An exception counts as a violation."""
     worlds, observers = list[SimWorld](), list[HealthObserver]()
 
     def watch(world: SimWorld) -> None:
         worlds.append(world)
         observers.append(HealthObserver(world))
 
-    result = SCENARIOS[name][1](seed, watch)
-    violations = [f"{violation.invariant}: {violation.text}" for violation in result.violations[:1]] + observers[
-        0
-    ].violations[:1]
+    try:
+        result = SCENARIOS[name][1](seed, watch)
+    except Exception as error:
+        traceback.print_exc()
+        return Outcome(name, seed, revision, len(worlds[0].machines), 0, [repr(error)], [], {})
+    violations = [f"{violation.invariant}: {violation.text}" for violation in result.violations[:1]]
+    violations += observers[0].violations[:1]
     counts = {key: count for key, count in result.counts.items() if key.startswith("fault ") or key in EVENTS}
     gaps = [overlap.gap for overlap in result.overlaps]
     return Outcome(name, seed, revision, len(worlds[0].machines), result.duration_ns / SECOND, violations, gaps, counts)
