@@ -597,6 +597,18 @@ def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
     assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
 
 
+def test_group_is_not_stopped_while_its_found_resource_stops_for_a_change(base: ClusterConfig) -> None:
+    cluster = boot_cluster(base, "ip db:old")
+    cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=4 * SECOND)
+    cluster.first.kill_hbcored()
+    cluster.first.kernel.addresses.clear()  # the service is all that is found
+    cluster.commit("ip db:new")
+    cluster.first.config = cluster.config
+    cluster.first.start_hbcored()
+    assert "+db:new" in cluster.run(10)
+    assert len(cluster.hosts("db")) == 1
+
+
 def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> None:
     cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip fs db | ip2")
     cluster.first.agents["ip", "fs"] = AgentBehavior(stop_ns=SECOND)
