@@ -192,6 +192,8 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
         raise ControlError("no-daemon", path=runtime / LOCK_FILE)
     if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
         raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
+    if _has_replaced_dead_pulse(new_pid):
+        raise ControlError("restart-refused", pid=new_pid, reason=format_message("restart-crashed"))
     if not by_systemd:  # systemd has its own readiness protocol
         _wait_for_daemon(runtime, deadline)
     return old_pid, new_pid
@@ -239,6 +241,12 @@ def _has_successor_child(pid: int) -> bool:
         if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:
             return True
     return False
+
+
+def _has_replaced_dead_pulse(pid: int) -> bool:
+    """True if this hbcored began as the recovery from a crash, which keeps the old configuration."""
+    variables = _read_proc_file(f"/proc/{pid}/environ").split("\0")
+    return any(variable.startswith(f"{instance_lock.RESUME_ENV_VAR}=") for variable in variables)
 
 
 def _read_proc_file(path: str) -> str:

@@ -25,6 +25,7 @@ from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.load import load_config, parse_draft
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
+from hbcore.host.process.instance_lock import RESUME_ENV_VAR
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
 from hbcore.host.storage.config_versions import (
@@ -48,8 +49,6 @@ from hbcore.pulse.supervisor import DaemonSupervisor
 MAX_SOCKET_PATH_BYTES = 107
 CLUSTER_MANAGER_NAMES = ("heartbeat", "hbcored")  # process names, as shown by ps
 MANAGER_EXIT_TIMEOUT_S = 3.0
-# Set by a daemon that replaces its dead pulse. Holds the descriptor from `hbcore.ipc.protocol.write_hello_memfd`.
-RESUME_ENV_VAR = "HBCORE_RESUME"
 
 
 class AlreadyRunningError(Exception):

@@ -714,7 +714,7 @@ class DaemonLoop:
         if self._engine.state.membership.refused:
             self._tasks.finish(1)
             return
-        os.environ["HBCORE_RESUME"] = str(protocol.write_hello_memfd(self._hello))
+        os.environ[instance_lock.RESUME_ENV_VAR] = str(protocol.write_hello_memfd(self._hello))
         realtime.enable_scheduling()  # no heartbeats are sent until the new pulse runs
         closed = (
             self._disk.close(FLUSH_TIMEOUT_S)

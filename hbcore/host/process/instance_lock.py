@@ -19,6 +19,8 @@ from hbcore.paths import LOCK_FILE
 ACQUIRE_TIMEOUT_S = 5.0  # if pulse has just died, its daemon needs a moment to replace it
 _RETRY_INTERVAL_S = 0.1
 UNKNOWN_PID = -1
+# Set by a daemon that replaces its dead pulse. Holds the descriptor from `hbcore.ipc.protocol.write_hello_memfd`.
+RESUME_ENV_VAR = "HBCORE_RESUME"
 
 
 def acquire(directory: Path) -> int:

@@ -10,6 +10,7 @@ import os
 import signal
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -159,6 +160,19 @@ def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
         assert result.code == 1 and "hbcored was not reloaded" in result.err
     finally:
         write_file(ha_cf, original)
+
+
+@pytest.mark.slow
+def test_reload_fails_if_pulse_crashes_and_succeeds_when_repeated(c: Cluster) -> None:
+    (pulse,) = c.pids("node2", "pulse")
+    with ThreadPoolExecutor(1) as pool:
+        reloading = pool.submit(c.hbctl, "node2", "system", "reload", "--json")
+        until(lambda: len(c.pids("node2", "pulse")) == 2, interval=0.005)
+        os.kill(pulse, signal.SIGKILL)
+    result = reloading.result()
+    assert result.code == 1
+    assert json.loads(result.out)["error"]["code"] == "restart-refused"
+    assert c.hbctl("node2", "system", "reload").code == 0
 
 
 @pytest.mark.slow
