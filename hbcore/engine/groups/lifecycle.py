@@ -313,7 +313,7 @@ class GroupLifecycle:
 
     @property
     def has_instance(self) -> bool:
-        """True if a resource is starting, running or has failed, until its stop has completed."""
+        """True if a resource is starting, running, failed or being stopped."""
         return any(entry.state not in (ResourcePhase.UNKNOWN, ResourcePhase.STOPPED) for entry in self.resources)
 
     @property
@@ -370,11 +370,14 @@ class GroupLifecycle:
             return self._observed_state
         if self.is_precautionary_stop or (self.phase is GroupPhase.IDLE and self.has_unprobed):
             return GroupRunState.UNKNOWN
-        if self.phase in ACTIVE_PHASES and self._is_incomplete:
+        phase = self.phase
+        if phase is GroupPhase.CLAIMING and self.has_instance:
+            phase = GroupPhase.FOUND
+        if phase in ACTIVE_PHASES and self._is_incomplete:
             return GroupRunState.STARTING
-        if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
+        if self.needs_recovery or (phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
-        return GroupRunState.FAILED if self.phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[self.phase]
+        return GroupRunState.FAILED if phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[phase]
 
     @property
     def _observed_state(self) -> GroupRunState:
@@ -434,8 +437,9 @@ class GroupLifecycle:
                     entry.mark_stopped(now_ns)
 
     def return_to_idle_or_found(self, now_ns: int) -> None:
-        """Enter FOUND if any resource may be running, otherwise IDLE."""
-        self.enter_phase(GroupPhase.FOUND if self.has_instance else GroupPhase.IDLE, now_ns)
+        """Enter FOUND if the group has an instance, otherwise IDLE. A blocked group stays blocked."""
+        if self.phase is not GroupPhase.BLOCKED:
+            self.enter_phase(GroupPhase.FOUND if self.has_instance else GroupPhase.IDLE, now_ns)
 
     def begin_start(self, now_ns: int) -> None:
         """Begin starting the group. The caller must own it, which guarantees that no other node runs it.

@@ -1,8 +1,9 @@
 """Check invariant O: a service starts after its predecessors, and with a record (docs/decisions/0045).
 
 The check uses what really runs on the machine, not what the engine believes. A predecessor may have died unnoticed, so
-its absence counts only if the cluster has stopped it. A group must not be idle, which tells the peers that they may
-start it, while one of its resources still has a record or is being stopped.
+its absence counts only if the cluster has stopped it.
+
+A group that is reported as stopped may start on a peer. It must therefore have no resource that may be running.
 """
 
 from __future__ import annotations
@@ -11,9 +12,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.model.config import GroupDef
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
+from hbcore.model.heartbeat import GroupRunState
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
@@ -28,8 +30,8 @@ class StartOrderChecker:
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for group in engine.state.groups.values():
-            if group.phase is GroupPhase.IDLE and any(entry.may_run for entry in group.lifecycle.resources):
-                self._record_violation("O", group.name, f"{machine.name} is idle while a resource may be running")
+            if _appears_stopped(group.lifecycle) and any(entry.may_run for entry in group.lifecycle.resources):
+                self._record_violation("O", group.name, f"{machine.name} reports a stop, but a resource may be running")
         records = machine.kernel.records
         for effect in effects:
             if type(effect) is WriteRecord:
@@ -63,6 +65,12 @@ class StartOrderChecker:
             is_arriving = later in machine.world.shared_services and holders.get(later, group.name) != group.name
             if _is_running(machine, group.name, later) and not is_arriving:
                 self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
+
+
+def _appears_stopped(lifecycle: GroupLifecycle) -> bool:
+    if lifecycle.phase is GroupPhase.CLAIMING:
+        return lifecycle.run_state is GroupRunState.STOPPED
+    return lifecycle.phase is GroupPhase.IDLE
 
 
 def _is_running(machine: SimMachine, group: str, service: str) -> bool:

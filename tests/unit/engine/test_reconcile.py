@@ -16,6 +16,7 @@ from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.model.commands import CommandVerb, PlanStep
@@ -597,16 +598,37 @@ def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
     assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
 
 
-def test_group_is_not_stopped_while_its_found_resource_stops_for_a_change(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip db:old")
-    cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=4 * SECOND)
+def restart_with_obsolete_service(cluster: Cluster, agent: AgentBehavior, layout: str) -> None:
+    """Let a new hbcored on the first node find nothing but a database that `layout` replaces."""
+    cluster.first.agents["ip", "db"] = agent
     cluster.first.kill_hbcored()
-    cluster.first.kernel.addresses.clear()  # the service is all that is found
-    cluster.commit("ip db:new")
+    cluster.first.kernel.addresses.clear()
+    cluster.commit(layout)
     cluster.first.config = cluster.config
     cluster.first.start_hbcored()
+
+
+def test_election_does_not_end_the_stop_of_a_found_service() -> None:
+    cluster = boot_cluster(build_vm_cluster(3), "ip db:old")
+    restart_with_obsolete_service(cluster, AgentBehavior(stop_ns=4 * SECOND), "ip db:new")
     assert "+db:new" in cluster.run(10)
     assert len(cluster.hosts("db")) == 1
+
+
+def test_claim_in_a_pair_does_not_hide_a_found_service() -> None:
+    cluster = boot_cluster(build_vm_cluster(2), "ip db:old ~")
+    restart_with_obsolete_service(cluster, AgentBehavior(hanging=frozenset({"stop"})), "ip db:new ~")
+    cluster.second.power_off()
+    cluster.counts.clear()
+    assert "+db:new" not in cluster.run(15)
+    assert cluster.counts["claiming"] > 0
+
+
+def test_withdrawn_claim_does_not_repeat_a_blocked_stop() -> None:
+    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip db:old")
+    restart_with_obsolete_service(cluster, AgentBehavior(failing=frozenset({"stop"})), "ip db:new")
+    cluster.isolate(cluster.first)
+    assert cluster.run(15).split() == ["-db:old"] * (1 + STOP_RETRIES)
 
 
 def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> None:
