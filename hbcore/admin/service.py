@@ -180,22 +180,32 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
 
     Raises:
         ControlError: hbcored is not running (no-daemon), may not be signaled (not-permitted), or was not replaced
-            (restart-refused), or the new daemon does not answer.
+            (restart-refused, restart-crashed), or the new daemon does not answer.
     """
-    requested_at = time.time()
     deadline = time.monotonic() + RESTART_TIMEOUT_S
+    signum = signal.SIGUSR1 if by_systemd else signal.SIGUSR2
     try:
-        old_pid = instance_lock.signal_holder(runtime, signal.SIGUSR1 if by_systemd else signal.SIGUSR2)
+        earlier_successors = _list_successors(instance_lock.find_holder(runtime))
+        old_pid, new_pid = _replace_holder(runtime, signum, deadline)
+        if new_pid in earlier_successors:  # it may have read the files before their last change
+            _wait_for_daemon(runtime, deadline)
+            _, new_pid = _replace_holder(runtime, signum, deadline)
     except PermissionError:
         raise ControlError("not-permitted", coded("root-only")) from None
-    if not old_pid:
+    if not by_systemd:  # systemd has its own readiness protocol
+        _wait_for_daemon(runtime, deadline)
+    return old_pid, new_pid
+
+
+def _replace_holder(runtime: Path, signum: signal.Signals, deadline: float) -> tuple[int, int]:
+    """Signal hbcored, and wait until a successor holds the instance lock. Return the old and the new PID."""
+    requested_at = time.time()
+    if not (old_pid := instance_lock.signal_holder(runtime, signum)):
         raise ControlError("no-daemon", path=runtime / LOCK_FILE)
     if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
         raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
     if _has_replaced_dead_pulse(new_pid):
-        raise ControlError("restart-refused", pid=new_pid, reason=format_message("restart-crashed"))
-    if not by_systemd:  # systemd has its own readiness protocol
-        _wait_for_daemon(runtime, deadline)
+        raise ControlError("restart-crashed")
     return old_pid, new_pid
 
 
@@ -226,7 +236,7 @@ def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
         holder_pid = instance_lock.find_holder(runtime)
         if holder_pid not in (0, old_pid):
             return holder_pid
-        if _has_successor_child(old_pid):
+        if _list_successors(old_pid):
             last_seen = now
         elif now - last_seen > SUCCESSOR_GRACE_S and holder_pid == old_pid:
             return 0  # the successor has exited or never started
@@ -234,17 +244,19 @@ def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
     return 0
 
 
-def _has_successor_child(pid: int) -> bool:
-    """True if the hbcored with this PID has started the new hbcored that is to replace it in a hot restart."""
+def _list_successors(pid: int) -> list[int]:
+    """Return the PIDs of the processes that this hbcored has started to replace it in a hot restart."""
+    successors = []
     for child in _read_proc_file(f"/proc/{pid}/task/{pid}/children").split():
         argv = _read_proc_file(f"/proc/{child}/cmdline").split("\0")
         if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:
-            return True
-    return False
+            successors.append(int(child))
+    return successors
 
 
 def _has_replaced_dead_pulse(pid: int) -> bool:
     """True if this hbcored began as the recovery from a crash, which keeps the old configuration."""
+    # hbcored removes the variable, but this file shows the initial environment (proc_pid_environ(5)).
     variables = _read_proc_file(f"/proc/{pid}/environ").split("\0")
     return any(variable.startswith(f"{instance_lock.RESUME_ENV_VAR}=") for variable in variables)
 

@@ -171,8 +171,23 @@ def test_reload_fails_if_pulse_crashes_and_succeeds_when_repeated(c: Cluster) ->
         os.kill(pulse, signal.SIGKILL)
     result = reloading.result()
     assert result.code == 1
-    assert json.loads(result.out)["error"]["code"] == "restart-refused"
+    assert json.loads(result.out)["error"]["code"] == "restart-crashed"
     assert c.hbctl("node2", "system", "reload").code == 0
+
+
+@pytest.mark.slow
+def test_reload_is_not_satisfied_by_a_successor_that_has_read_the_files_earlier(c: Cluster) -> None:
+    (pulse,) = c.pids("node2", "pulse")
+    os.kill(pulse, signal.SIGUSR2)
+    until(lambda: len(c.pids("node2", "daemon")) == 2, interval=0.005)
+    (earlier,) = set(c.pids("node2", "pulse")) - {pulse}
+    os.kill(earlier, signal.SIGSTOP)
+    with ThreadPoolExecutor(1) as pool:
+        reloading = pool.submit(c.hbctl, "node2", "system", "reload")
+        time.sleep(3)  # for hbctl to send its signal
+        os.kill(earlier, signal.SIGCONT)
+    assert reloading.result().code == 0
+    until(lambda: {pulse, earlier}.isdisjoint(c.pids("node2", "pulse")))
 
 
 @pytest.mark.slow
