@@ -173,7 +173,7 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
 
     Args:
         runtime: The runtime directory, which contains the instance lock.
-        by_systemd: The request comes from the unit's stop command. Do not wait for the new daemon's API.
+        by_systemd: The request comes from the unit's stop command. Return before the last daemon answers.
 
     Returns:
         The PIDs of the old and the new hbcored.
@@ -188,7 +188,7 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
         earlier_successors = _list_successors(instance_lock.find_holder(runtime))
         old_pid, new_pid = _replace_holder(runtime, signum, deadline)
         if new_pid in earlier_successors:  # it may have read the files before their last change
-            _wait_for_daemon(runtime, deadline)
+            _wait_for_daemon(runtime, deadline)  # pulse ignores SIGUSR1 until it has a daemon
             _, new_pid = _replace_holder(runtime, signum, deadline)
     except PermissionError:
         raise ControlError("not-permitted", coded("root-only")) from None

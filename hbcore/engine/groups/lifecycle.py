@@ -371,7 +371,7 @@ class GroupLifecycle:
         if self.is_precautionary_stop or (self.phase is GroupPhase.IDLE and self.has_unprobed):
             return GroupRunState.UNKNOWN
         phase = self.phase
-        if phase is GroupPhase.CLAIMING and self.has_instance:
+        if phase is GroupPhase.CLAIMING and self.has_instance:  # in a pair, what was found keeps running
             phase = GroupPhase.FOUND
         if phase in ACTIVE_PHASES and self._is_incomplete:
             return GroupRunState.STARTING
@@ -438,7 +438,7 @@ class GroupLifecycle:
 
     def return_to_idle_or_found(self, now_ns: int) -> None:
         """Enter FOUND if the group has an instance, otherwise IDLE. A blocked group stays blocked."""
-        if self.phase is not GroupPhase.BLOCKED:
+        if self.phase is not GroupPhase.BLOCKED:  # repeating its stop would delay the fencing
             self.enter_phase(GroupPhase.FOUND if self.has_instance else GroupPhase.IDLE, now_ns)
 
     def begin_start(self, now_ns: int) -> None:
