@@ -204,7 +204,7 @@ def _replace_holder(runtime: Path, signum: signal.Signals, deadline: float) -> t
         raise ControlError("no-daemon", path=runtime / LOCK_FILE)
     if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
         raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
-    if _has_replaced_dead_pulse(new_pid):
+    if not _is_successor(new_pid):
         raise ControlError("restart-crashed")
     return old_pid, new_pid
 
@@ -230,12 +230,18 @@ def _explain_failure(since_s: float) -> str:
 
 
 def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
-    """Wait until a new hbcored holds the instance lock and return its PID, or 0 if none does."""
+    """Wait until a new hbcored holds the instance lock and return its PID, or 0 if none does.
+
+    Raises:
+        ControlError: All processes of hbcored have exited (no-daemon).
+    """
     last_seen = time.monotonic()
     while (now := time.monotonic()) < deadline:
         holder_pid = instance_lock.find_holder(runtime)
         if holder_pid not in (0, old_pid):
             return holder_pid
+        if not instance_lock.is_held(runtime):
+            raise ControlError("no-daemon", path=runtime / LOCK_FILE)
         if _list_successors(old_pid):
             last_seen = now
         elif now - last_seen > SUCCESSOR_GRACE_S and holder_pid == old_pid:
@@ -254,11 +260,11 @@ def _list_successors(pid: int) -> list[int]:
     return successors
 
 
-def _has_replaced_dead_pulse(pid: int) -> bool:
-    """True if this hbcored began as the recovery from a crash, which keeps the old configuration."""
+def _is_successor(pid: int) -> bool:
+    """True if a hot restart started this hbcored, rather than a cold start or the recovery from a crash."""
     # hbcored removes the variable, but this file shows the initial environment (proc_pid_environ(5)).
     variables = _read_proc_file(f"/proc/{pid}/environ").split("\0")
-    return any(variable.startswith(f"{instance_lock.RESUME_ENV_VAR}=") for variable in variables)
+    return any(variable.startswith(f"{instance_lock.SUCCESSOR_FD_ENV}=") for variable in variables)
 
 
 def _read_proc_file(path: str) -> str:

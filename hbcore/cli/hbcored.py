@@ -25,7 +25,7 @@ from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.load import load_config, parse_draft
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
-from hbcore.host.process.instance_lock import RESUME_ENV_VAR
+from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, loaded_files, migration_files, node_state
 from hbcore.host.storage.config_versions import (
@@ -42,7 +42,7 @@ from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.config_sync import list_edited_groups
 from hbcore.model.keys import Keyring
-from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
+from hbcore.pulse.hot_restart import receive_handover
 from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
 

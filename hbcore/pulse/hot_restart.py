@@ -21,8 +21,6 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import compute_lease_timing
 
-SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # holds the file descriptor of the successor's socket to the old pulse
-
 
 class HotRestart:
     """A hot restart in progress, as seen by the old pulse.
@@ -42,7 +40,7 @@ class HotRestart:
         parent_sock, child_sock = protocol.create_socket_pair()
         os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.cli.hbcored", *arguments)
-        environment = {**os.environ, SUCCESSOR_FD_ENV: str(child_sock.fileno())}
+        environment = {**os.environ, instance_lock.SUCCESSOR_FD_ENV: str(child_sock.fileno())}
         try:
             self.pid = spawn(argv, environment)
         finally:

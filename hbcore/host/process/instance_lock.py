@@ -21,6 +21,8 @@ _RETRY_INTERVAL_S = 0.1
 UNKNOWN_PID = -1
 # Set by a daemon that replaces its dead pulse. Holds the descriptor from `hbcore.ipc.protocol.write_hello_memfd`.
 RESUME_ENV_VAR = "HBCORE_RESUME"
+# Set by a pulse that starts its successor. Holds the descriptor of the successor's socket to that pulse.
+SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"
 
 
 def acquire(directory: Path) -> int:
@@ -60,20 +62,17 @@ def find_holder(directory: Path) -> int:
     Raises:
         PermissionError: The caller may not read the lock file.
     """
-    try:
-        fd = os.open(directory / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
-    except PermissionError:
-        raise
-    except OSError:
-        return 0
-    try:
-        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        return 0
-    except BlockingIOError:
-        pid = _read_pid(fd)
-        return pid if _is_hbcored_running(pid) else 0
-    finally:
-        os.close(fd)
+    pid = _read_holder(directory)
+    return pid if pid and _is_hbcored_running(pid) else 0
+
+
+def is_held(directory: Path) -> bool:
+    """True if any process holds the lock. Unlike `find_holder`, this includes the moment in which pulse is replaced.
+
+    Raises:
+        PermissionError: The caller may not read the lock file.
+    """
+    return _read_holder(directory) is not None
 
 
 def signal_holder(directory: Path, signum: signal.Signals) -> int:
@@ -94,6 +93,23 @@ def update_pid(directory: Path) -> None:
     with contextlib.suppress(OSError):
         fd = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         _write_pid(fd)
+        os.close(fd)
+
+
+def _read_holder(directory: Path) -> int | None:
+    """Return the PID in the lock file, 0 if it contains none, or None if the file is not locked."""
+    try:
+        fd = os.open(directory / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
+    except PermissionError:
+        raise
+    except OSError:
+        return None
+    try:
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        return None
+    except BlockingIOError:
+        return _read_pid(fd)
+    finally:
         os.close(fd)
 
 

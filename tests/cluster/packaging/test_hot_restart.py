@@ -28,6 +28,7 @@ from tests.support.cluster.queries import (
     last_event_id,
     peer_contact,
     reset_cluster,
+    start_hbcored,
     until,
     wait_event,
     wait_two_way,
@@ -188,6 +189,19 @@ def test_reload_is_not_satisfied_by_a_successor_that_has_read_the_files_earlier(
         os.kill(earlier, signal.SIGCONT)
     assert reloading.result().code == 0
     until(lambda: {pulse, earlier}.isdisjoint(c.pids("node2", "pulse")))
+
+
+@pytest.mark.slow
+def test_reload_fails_at_once_if_hbcored_exits(c: Cluster) -> None:
+    with ThreadPoolExecutor(1) as pool:
+        reloading = pool.submit(c.hbctl, "node2", "system", "reload", "--json")
+        until(lambda: len(c.pids("node2", "pulse")) == 2, interval=0.005)
+        c.kill("node2", "daemon", "STOP")  # or it would replace pulse
+        c.kill("node2", "pulse")
+        c.kill("node2", "daemon")
+    result = reloading.result()
+    start_hbcored(c, "node2")
+    assert json.loads(result.out)["error"]["code"] == "no-daemon"
 
 
 @pytest.mark.slow

@@ -12,9 +12,10 @@ import msgspec
 import pytest
 
 from hbcore.cli.hbcored import build_parser
+from hbcore.host.process.instance_lock import SUCCESSOR_FD_ENV
 from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, HotRestart
+from hbcore.pulse.hot_restart import HotRestart
 from hbcore.pulse.loop import PulseSettings, build_successor_args
 from hbcore.pulse.supervisor import DaemonSupervisor
 from tests.support.engine.two_nodes import two_node_config
