@@ -111,7 +111,7 @@ def check_unit() -> None:
 def start() -> None:
     """Start the unit and wait until hbcored answers. Raises ControlError if it does not."""
     run_command("systemctl", "start", UNIT_NAME)
-    _wait_for_daemon(get_runtime_dir(), time.monotonic() + RESTART_TIMEOUT_S)
+    _wait_for_daemon(get_runtime_dir())
 
 
 def request_stop() -> int:
@@ -171,9 +171,12 @@ def _query_restart_events(since_s: float) -> list[ClusterEvent]:
 def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     """Make hbcored replace itself with a new process without stopping resources, and wait for the handover.
 
+    A reload that is already in progress can absorb the request, although it may have read the files before their last
+    change. The request is then repeated after that reload has succeeded or failed.
+
     Args:
         runtime: The runtime directory, which contains the instance lock.
-        by_systemd: The request comes from the unit's stop command. Return before the last daemon answers.
+        by_systemd: The request comes from the unit's stop command. Do not wait for the API of the final daemon.
 
     Returns:
         The PIDs of the old and the new hbcored.
@@ -182,35 +185,37 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
         ControlError: hbcored is not running (no-daemon), may not be signaled (not-permitted), or was not replaced
             (restart-refused, restart-crashed), or the new daemon does not answer.
     """
-    deadline = time.monotonic() + RESTART_TIMEOUT_S
+    requested_at = time.time()
     signum = signal.SIGUSR1 if by_systemd else signal.SIGUSR2
     try:
         earlier_successors = _list_successors(instance_lock.find_holder(runtime))
-        old_pid, new_pid = _replace_holder(runtime, signum, deadline)
-        if new_pid in earlier_successors:  # it may have read the files before their last change
-            _wait_for_daemon(runtime, deadline)  # pulse ignores SIGUSR1 until it has a daemon
-            _, new_pid = _replace_holder(runtime, signum, deadline)
+        old_pid, new_pid = _replace_holder(runtime, signum)
+        if earlier_successors and new_pid in (0, *earlier_successors):
+            _wait_for_daemon(runtime)  # pulse ignores SIGUSR1 until it has a daemon
+            _, new_pid = _replace_holder(runtime, signum)
+        if not new_pid:
+            running_pid = instance_lock.find_holder(runtime)
+            raise ControlError("restart-refused", pid=running_pid, reason=_explain_failure(requested_at))
     except PermissionError:
         raise ControlError("not-permitted", coded("root-only")) from None
     if not by_systemd:  # systemd has its own readiness protocol
-        _wait_for_daemon(runtime, deadline)
+        _wait_for_daemon(runtime)
     return old_pid, new_pid
 
 
-def _replace_holder(runtime: Path, signum: signal.Signals, deadline: float) -> tuple[int, int]:
-    """Signal hbcored, and wait until a successor holds the instance lock. Return the old and the new PID."""
-    requested_at = time.time()
+def _replace_holder(runtime: Path, signum: signal.Signals) -> tuple[int, int]:
+    """Signal hbcored, and wait for its successor. Return the old PID, and the new PID or 0 if nothing replaced it."""
     if not (old_pid := instance_lock.signal_holder(runtime, signum)):
         raise ControlError("no-daemon", path=runtime / LOCK_FILE)
-    if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
-        raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
-    if not _is_successor(new_pid):
+    new_pid = _wait_for_successor(runtime, old_pid)
+    if new_pid and not _is_successor(new_pid):
         raise ControlError("restart-crashed")
     return old_pid, new_pid
 
 
-def _wait_for_daemon(runtime: Path, deadline: float) -> None:
-    """Wait until the new daemon answers. Raise ControlError if hbcored exits or the monotonic `deadline` passes."""
+def _wait_for_daemon(runtime: Path) -> None:
+    """Wait until the new daemon answers. Raise ControlError if hbcored exits or RESTART_TIMEOUT_S passes."""
+    deadline = time.monotonic() + RESTART_TIMEOUT_S
     while True:
         try:
             local_daemon.get_status()
@@ -229,13 +234,14 @@ def _explain_failure(since_s: float) -> str:
     return "\n".join(list_config_errors(get_config_dir())) or format_message("restart-log")
 
 
-def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
+def _wait_for_successor(runtime: Path, old_pid: int) -> int:
     """Wait until a new hbcored holds the instance lock and return its PID, or 0 if none does.
 
     Raises:
         ControlError: All processes of hbcored have exited (no-daemon).
     """
     last_seen = time.monotonic()
+    deadline = last_seen + RESTART_TIMEOUT_S
     while (now := time.monotonic()) < deadline:
         holder_pid = instance_lock.find_holder(runtime)
         if holder_pid not in (0, old_pid):

@@ -177,7 +177,8 @@ def test_reload_fails_if_pulse_crashes_and_succeeds_when_repeated(c: Cluster) ->
 
 
 @pytest.mark.slow
-def test_reload_is_not_satisfied_by_a_successor_that_has_read_the_files_earlier(c: Cluster) -> None:
+@pytest.mark.parametrize("signum", [signal.SIGCONT, signal.SIGKILL], ids=["takes-over", "dies"])
+def test_reload_is_repeated_after_a_successor_that_has_read_the_files_earlier(c: Cluster, signum: int) -> None:
     (pulse,) = c.pids("node2", "pulse")
     os.kill(pulse, signal.SIGUSR2)
     until(lambda: len(c.pids("node2", "daemon")) == 2, interval=0.005)
@@ -186,7 +187,7 @@ def test_reload_is_not_satisfied_by_a_successor_that_has_read_the_files_earlier(
     with ThreadPoolExecutor(1) as pool:
         reloading = pool.submit(c.hbctl, "node2", "system", "reload")
         time.sleep(3)  # for hbctl to send its signal
-        os.kill(earlier, signal.SIGCONT)
+        os.kill(earlier, signum)
     assert reloading.result().code == 0
     until(lambda: {pulse, earlier}.isdisjoint(c.pids("node2", "pulse")))
 
