@@ -258,7 +258,7 @@ class EngineState:
         return bool(incarnation) and incarnation == str(self.membership.incarnation) and self.uses_majority
 
     def for_display(self) -> EngineState:
-        """Return a read-only view for the status and the alarms (see `PeerView.for_display`)."""
+        """Return a view for the status and the alarms, which must not modify it (see `PeerView.for_display`)."""
         return replace(self, peers={name: peer.for_display() for name, peer in self.peers.items()})
 
     def is_forced_peer(self, peer: PeerView) -> bool:

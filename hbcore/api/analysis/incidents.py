@@ -243,8 +243,9 @@ class _Cluster:
             kind = ALARMS["why-stop-fails"]
         elif problem.code == "health-node" and self.nodes[problem.subject].state in ("joining", "unknown"):
             node = self.nodes[problem.subject]
-            has_joined = node.state == "unknown" and node.contact == "one-way"
-            kind = AlarmKind("node-unknown" if has_joined else "node-joining", "warning", "", None, "node")
+            is_silent_since_stall = node.state == "unknown" and node.contact == "one-way"
+            cause = "node-unknown" if is_silent_since_stall else "node-joining"
+            kind = AlarmKind(cause, "warning", "", None, "node")
         is_about_group = CAUSES[kind.cause].scope == "group" or kind.flag == "group" or kind.follows == "redundancy"
         return _Finding(problem, kind, group if is_about_group else "", alarm)
 

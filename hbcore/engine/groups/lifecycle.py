@@ -438,7 +438,7 @@ class GroupLifecycle:
 
     def return_to_idle_or_found(self, now_ns: int) -> None:
         """Enter FOUND if the group has an instance, otherwise IDLE. A blocked group stays blocked."""
-        if self.phase is not GroupPhase.BLOCKED:  # repeating its stop would delay the fencing
+        if self.phase is not GroupPhase.BLOCKED:  # another round of stops would delay any fencing
             self.enter_phase(GroupPhase.FOUND if self.has_instance else GroupPhase.IDLE, now_ns)
 
     def begin_start(self, now_ns: int) -> None:

@@ -350,7 +350,7 @@ class PeerView(Struct):
         return PeerState.ONE_WAY
 
     def for_display(self) -> PeerView:
-        """Return a read-only view in which a lost peer stays lost until it is heard again.
+        """Return a view in which a lost peer stays lost until it is heard again. Callers must not modify it.
 
         Decisions must not use it. They wait another deadtime after a local stall, in which the peer may have returned.
         """

@@ -106,7 +106,7 @@ MESSAGES: dict[str, str] = {
     "root-only": "Only root can start, stop or reload hbcored. Use sudo, or --sudo with --host.",
     "restart-done": "hbcored reloaded without interruption in {duration} ms (PID {old} -> {new})",
     "restart-refused": "hbcored was not reloaded; PID {pid} is still running:\n{reason}",
-    "restart-crashed": "hbcored crashed during the reload and was restarted: check `hbctl status`, and repeat the reload",
+    "restart-crashed": "hbcored crashed during the reload and was restarted: check `hbctl status`, then reload again",
     "restart-log": "the new hbcored exited immediately; see `journalctl -u hbcored`",
     "service-pacemaker-next": "next: systemctl enable --now hbtui-pacemaker",
     "service-next": "next: create a cluster with `hbctl cluster setup NODE...`, or start a configured node with `hbctl "
