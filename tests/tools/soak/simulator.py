@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import gc
+import math
 import os
 import traceback
 from collections import Counter
@@ -142,28 +143,32 @@ def render_page(totals: Totals) -> Iterator[str]:
     yield from (f"| {name} | {count:,} |" for name, count in sorted(totals.counts.items()))
 
 
+def list_seeds(done: int, runs: int) -> Iterator[tuple[str, int]]:
+    """Yield the scenario and the seed of each run after the first `done`, in whole batches, until there are `runs`."""
+    for number in range(done // BATCH_SIZE, math.ceil(runs / BATCH_SIZE)):
+        for name, (count, _) in SCENARIOS.items():
+            for seed in range(number * count, (number + 1) * count):
+                yield name, seed
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.soak.simulator", description=__doc__)
     parser.add_argument("--runs", type=int, default=RUNS)
     parser.add_argument("--fresh", action="store_true", help="discard earlier results")
     parser.add_argument("--processes", type=int, default=len(os.sched_getaffinity(0)))
     options = parser.parse_args()
-    totals, revision = (
-        Totals() if options.fresh else json.decode(TOTALS_FILE.read_bytes(), type=Totals),
-        current_commit(),
-    )
+    totals = Totals() if options.fresh else json.decode(TOTALS_FILE.read_bytes(), type=Totals)
+    revision = current_commit()
     with ProcessPoolExecutor(options.processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,)) as pool:
-        while totals.runs < options.runs:
-            number = totals.runs // BATCH_SIZE
-            futures = [
-                pool.submit(run_seed, name, seed, revision)
-                for name, (count, _) in reversed(SCENARIOS.items())  # the longest runs first
-                for seed in range(number * count, (number + 1) * count)
-            ]
+        futures = [pool.submit(run_seed, name, seed, revision) for name, seed in list_seeds(totals.runs, options.runs)]
+        try:
             for future in futures:
                 totals.add(future.result())
-            totals.save()
-            print(f"{totals.runs} of {options.runs} runs", *totals.violations, sep="\n  ", flush=True)
+                if totals.runs % BATCH_SIZE == 0:
+                    totals.save()
+                    print(f"{totals.runs} of {options.runs} runs", *totals.violations, sep="\n  ", flush=True)
+        finally:
+            pool.shutdown(cancel_futures=True)  # otherwise an interrupt would wait for all remaining runs
     missing = [kind for kind in (*majority_scenario.FAULT_WEIGHTS, "switch") if f"fault {kind}" not in totals.counts]
     if missing and totals.runs >= RUNS:
         print(f"faults that were never injected: {', '.join(missing)}")
