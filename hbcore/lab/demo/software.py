@@ -156,7 +156,7 @@ def _server_agent(name: str, summary: str, port: int, *parameters: StandInParame
 
 SERVICES = (
     StandInService("apache2", "Apache web server", "192.168.100.100:80 0.0.0.0:8080"),
-    StandInService("haproxy", "HAProxy load balancer", "192.168.100.120:80 127.0.0.1:80 0.0.0.0:8404"),
+    StandInService("haproxy", "HAProxy load balancer", "192.168.100.120:80 0.0.0.0:8404"),
     StandInService("lighttpd", "Lighttpd web server", "0.0.0.0:80"),
     StandInService("memcached", "Memcached memory cache", "0.0.0.0:11211"),
     StandInService("nginx", "nginx web server and reverse proxy", "0.0.0.0:80"),
