@@ -227,6 +227,7 @@ ALARMS: dict[str, AlarmKind] = {
     "health-node":                  AlarmKind("node-stopped", "warning", "", None, "node", is_restatement=True),
     "health-standby":               AlarmKind("standby", "warning", "", None, is_migratable=True),
     "health-maintenance":           AlarmKind("maintenance", "warning", "", None),
+    "health-group-maintenance":     AlarmKind("maintenance", "warning", "", None, is_restatement=True),
     # Links, ping nodes and fence devices
     "alarm-carrier":                AlarmKind("no-carrier", "warning", "group", LATER, "isolation"),
     "alarm-link":                   AlarmKind("link", "warning", "contact", LATER),

@@ -101,6 +101,8 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
             yield _make_group_problem("critical", GROUP_DOWN, group)
         elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
+        elif group.state == "maintenance":
+            yield _make_group_problem("warning", "health-group-maintenance", group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
 

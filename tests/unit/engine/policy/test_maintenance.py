@@ -6,6 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
@@ -53,14 +55,24 @@ def database_in_maintenance(nodes: int, witnesses: int) -> MajoritySim:
     return sim
 
 
-def health(sim: MajoritySim, node: int = 2) -> tuple[str, set[str]]:
+def read_status(sim: MajoritySim, node: int = 2) -> ClusterStatus:
     engine(sim, node).state.extend_steady_state(sim.node(node).now)
-    result = evaluate_health(build_status(engine(sim, node), StatusInputs(key_bits=256), sim.node(node).now))
+    return build_status(engine(sim, node), StatusInputs(key_bits=256), sim.node(node).now)
+
+
+def health(sim: MajoritySim, node: int = 2) -> tuple[str, set[str]]:
+    result = evaluate_health(read_status(sim, node))
     return result.state, {problem.code for problem in result.problems}
 
 
 def is_guarded(sim: MajoritySim) -> bool:
     return WEB in sim.node(1).kernel.gated_groups
+
+
+@every_topology
+def test_running_group_in_maintenance_is_not_an_outage(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    assert [incident.kind for incident in list_incidents(read_status(sim))] == ["maintenance"]
 
 
 @both_modes
