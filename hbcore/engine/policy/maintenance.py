@@ -169,9 +169,16 @@ def _update_frozen(
     adopt = instances == [state.node_name] and not _may_check_rise(group, now_ns)
     if policy.vote_in_maintenance(state, group, now_ns, adopt=adopt):
         _adopt(state, group, now_ns)
-    elif may_end and not instances and not state.is_witness:
+    elif may_end and not instances and _may_end_without_instance(state, group):
         _end(state, group, override, now_ns)
         _thaw(state, group, now_ns)
+
+
+def _may_end_without_instance(state: EngineState, group: Group) -> bool:
+    """True on a server. A witness ends only the maintenance of a removed group that no server has anymore."""
+    if not state.is_witness:
+        return True
+    return group.is_removed and state.peer_reports(group).keys().isdisjoint(state.servers)
 
 
 def _may_check_rise(group: Group, now_ns: int) -> bool:

@@ -281,6 +281,21 @@ def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterCo
     assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
 
 
+def test_witness_ends_the_maintenance_of_a_group_that_no_server_has() -> None:
+    cluster = boot_cluster(replace(build_cluster(3, witnesses=1), timing=PROFILES["vm"]), "ip db | ip2")
+    witness = cluster.world.machines[2]
+    cluster.commit("ip db", without=witness)
+    cluster.run(5)
+    assert witness.run_command("maintenance-on", "", "ip2") == ""
+    cluster.run(2)
+    witness.load_config(cluster.config)
+    cluster.run(2)
+    assert witness.run_command("maintenance-off") == ""
+    cluster.run(4)
+    assert witness.engine is not None
+    assert list(witness.engine.state.groups) == ["ip"]
+
+
 @pytest.mark.parametrize("address", ["ip", "ip2"])
 def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig, address: str) -> None:
     cluster = boot_cluster(base, "ip db:old")
