@@ -134,7 +134,7 @@ def render_page(totals: Totals) -> Iterator[str]:
     yield HEADER
     yield f"{progress} runs and {totals.seconds / 3600:.0f} simulated hours, with {len(totals.violations)} violations."
     yield f"Commits: {', '.join(totals.commits)}.\n"
-    yield from (f"- {violation}" for violation in totals.violations)
+    yield from (f"- {violation}\n" for violation in totals.violations)
     yield "| scenario | runs | by number of nodes | overlaps inside a protection gap |\n|---|---|---|---|"
     for name in filter(totals.sizes.__contains__, SCENARIOS):
         sizes, gaps = totals.sizes[name], totals.gaps[name]
