@@ -24,6 +24,9 @@ GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"
 GROUP_PENDING = "health-group"  # starting, stopping or being probed
 UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)
+# Problem codes for a group in maintenance, whose services an administrator may stop on purpose.
+GROUP_IN_MAINTENANCE = "health-group-maintenance"
+GROUP_DOWN_IN_MAINTENANCE = "health-group-maintenance-down"
 
 
 class Cause(Struct, frozen=True):
@@ -80,6 +83,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("disabled",           "group",   "clients"),
     Cause("suspended",          "cluster", "clients",       command="cluster start --all"),
     Cause("maintenance-stuck",  "group",   "no-failover"),
+    Cause("maintenance-down",   "group",   "clients",       "end-maintenance"),
     Cause("cluster-blocked",    "cluster", "no-failover"),
     Cause("group-down",         "group",   "clients",       "explain-group", "group show {group}", view="events"),
     Cause("group-pending",      "group",   "clients",       "wait", view="events"),
@@ -227,7 +231,8 @@ ALARMS: dict[str, AlarmKind] = {
     "health-node":                  AlarmKind("node-stopped", "warning", "", None, "node", is_restatement=True),
     "health-standby":               AlarmKind("standby", "warning", "", None, is_migratable=True),
     "health-maintenance":           AlarmKind("maintenance", "warning", "", None),
-    "health-group-maintenance":     AlarmKind("maintenance", "warning", "", None, is_restatement=True),
+    GROUP_IN_MAINTENANCE:           AlarmKind("maintenance", "warning", "", None, is_restatement=True),
+    GROUP_DOWN_IN_MAINTENANCE:      AlarmKind("maintenance-down", "warning", "", None, is_restatement=True),
     # Links, ping nodes and fence devices
     "alarm-carrier":                AlarmKind("no-carrier", "warning", "group", LATER, "isolation"),
     "alarm-link":                   AlarmKind("link", "warning", "contact", LATER),

@@ -15,7 +15,14 @@ from typing import Literal
 
 from msgspec import UNSET, Struct, UnsetType
 
-from hbcore.api.analysis.alarms import GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING, get_alarm_kind
+from hbcore.api.analysis.alarms import (
+    GROUP_DOWN,
+    GROUP_DOWN_IN_MAINTENANCE,
+    GROUP_IN_MAINTENANCE,
+    GROUP_OWNER_LOST,
+    GROUP_PENDING,
+    get_alarm_kind,
+)
 from hbcore.api.schema.base import TextStruct
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded
@@ -102,9 +109,16 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
         elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state == "maintenance":
-            yield _make_group_problem("warning", "health-group-maintenance", group)
+            yield _make_group_problem("warning", _choose_maintenance_code(group), group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
+
+
+def _choose_maintenance_code(group: GroupStatus) -> str:
+    is_running = all(resource.state == "started" or resource.disabled for resource in group.resources)
+    if group.target_state == "started" and not is_running:
+        return GROUP_DOWN_IN_MAINTENANCE
+    return GROUP_IN_MAINTENANCE
 
 
 def may_run_elsewhere(status: ClusterStatus, group: GroupStatus) -> bool:

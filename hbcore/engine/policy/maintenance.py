@@ -175,7 +175,10 @@ def _update_frozen(
 
 
 def _may_end_without_instance(state: EngineState, group: Group) -> bool:
-    """True on a server. A witness ends only the maintenance of a removed group that no server has anymore."""
+    """True if this node may end the maintenance of a group that runs nowhere.
+
+    A witness leaves that to the servers, unless the group was removed and none of them has it anymore.
+    """
     if not state.is_witness:
         return True
     return group.is_removed and state.peer_reports(group).keys().isdisjoint(state.servers)

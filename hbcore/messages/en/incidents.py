@@ -50,6 +50,7 @@ MESSAGES: dict[str, str] = {
     "incident-suspended": "the whole cluster was stopped",
     "incident-disabled": "a resource of {group} is disabled",
     "incident-maintenance-stuck": "maintenance of {group} is waiting",
+    "incident-maintenance-down": "{group} is in maintenance and may be down",
     "incident-group-down": "no node has started {group}",
     "incident-group-pending": "{group} is not running yet",
     "incident-no-failover": "no failover is possible for {subject}",

@@ -72,6 +72,25 @@ def is_guarded(sim: MajoritySim) -> bool:
 @every_topology
 def test_running_group_in_maintenance_is_not_an_outage(nodes: int, witnesses: int) -> None:
     sim = database_in_maintenance(nodes, witnesses)
+    for node in range(1, nodes + 1):
+        assert [incident.kind for incident in list_incidents(read_status(sim, node))] == ["maintenance"]
+
+
+@every_topology
+def test_service_stopped_in_maintenance_leads_the_incidents(nodes: int, witnesses: int) -> None:
+    sim = database_in_maintenance(nodes, witnesses)
+    sim.node(1).kernel.services.discard(DB)
+    sim.run(12)
+    for node in range(1, nodes + 1):
+        first = list_incidents(read_status(sim, node))[0]
+        assert (first.kind, first.state, first.action.group) == ("maintenance-down", "warning", DATABASE)
+
+
+@both_modes
+def test_group_stopped_before_maintenance_is_not_an_outage(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
+    complete(sim, "group-stop", group=WEB)
+    complete(sim, "maintenance-on")
     assert [incident.kind for incident in list_incidents(read_status(sim))] == ["maintenance"]
 
 
