@@ -190,8 +190,10 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     try:
         earlier_successors = _list_successors(instance_lock.find_holder(runtime))
         old_pid, new_pid = _replace_holder(runtime, signum)
-        if earlier_successors and new_pid in (0, *earlier_successors):
+        has_own_successor = bool(new_pid) and new_pid not in earlier_successors
+        if earlier_successors and not has_own_successor:
             _wait_for_daemon(runtime)  # pulse ignores SIGUSR1 until it has a daemon
+            requested_at = time.time()  # so that the earlier reload's failure is not given as the reason
             _, new_pid = _replace_holder(runtime, signum)
         if not new_pid:
             running_pid = instance_lock.find_holder(runtime)
@@ -214,7 +216,7 @@ def _replace_holder(runtime: Path, signum: signal.Signals) -> tuple[int, int]:
 
 
 def _wait_for_daemon(runtime: Path) -> None:
-    """Wait until the new daemon answers. Raise ControlError if hbcored exits or RESTART_TIMEOUT_S passes."""
+    """Wait until the daemon answers. Raise ControlError if hbcored exits or RESTART_TIMEOUT_S passes."""
     deadline = time.monotonic() + RESTART_TIMEOUT_S
     while True:
         try:
