@@ -45,6 +45,7 @@ from hbtui.wizard.resources import (
     DRBD_KEY,
     SERVERS_KEY,
     SERVICE_KEY,
+    URL_KEY,
     Problems,
     WizardResource,
     parse_spec,
@@ -606,6 +607,9 @@ class GroupWizard(ModalScreen[None]):
         if self.resource is not None and 0 <= (index := resources.index(self.resource) + direction) < len(resources):
             resources.remove(self.resource)
             resources.insert(index, self.resource)
+            self.draft.update_check_urls()
+            if url := self.resource.values.get(URL_KEY):
+                self.form.set_values({URL_KEY: url})
             self.note_edit()
             self.place_cursors()
 
@@ -617,6 +621,7 @@ class GroupWizard(ModalScreen[None]):
         elif self.resource is not None:
             index = resources.index(self.resource)
             del resources[index]
+            self.draft.update_check_urls()
             self.page = resources[min(index, len(resources) - 1)]
             await self.show_page(self.page, focus=not self.resource_table.has_focus)
             self.note_edit()

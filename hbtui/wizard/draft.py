@@ -20,18 +20,22 @@ from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import (
     ADDRESS_AGENTS,
+    ADDRESS_KEY,
     CHECK,
     DEVICE_KEY,
     DRBD_KEY,
+    LOOPBACK_URL,
     POLICY,
     SERVERS_KEY,
+    URL_KEY,
     Problems,
     WizardResource,
     build_check_values,
     load_resource,
+    propose_url,
     select_values,
 )
-from hbtui.wizard.templates import DEFAULT_URL, GroupTemplate, build_part
+from hbtui.wizard.templates import GroupTemplate, build_part
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
@@ -66,7 +70,12 @@ class GroupDraft:
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo, *, has_checks: bool = True) -> GroupDraft:
         resources = list(map(load_resource, config.resources, config.members))
-        return cls(group, config, has_checks, resources, _read_options(config))
+        draft = cls(group, config, has_checks, resources, _read_options(config))
+        for resource in resources:
+            if url := resource.values.get(URL_KEY):
+                is_virtual_ip = url != LOOPBACK_URL and url == draft._propose_url(resource)
+                resource.proposed_url = url if is_virtual_ip else ""
+        return draft
 
     @property
     def check_prefixes(self) -> list[str]:
@@ -86,6 +95,7 @@ class GroupDraft:
         defaults = {"name": _choose_name(template.name, used_names), **template.options}
         entered = {key: value for key, value in self.options.items() if value != self._default_options.get(key, "")}
         self.template, self.options, self._default_options = template, defaults | entered, defaults
+        self.update_check_urls()
 
     def add_resource(self, resource: WizardResource) -> int:
         """Insert an address after the last address, or append any other resource. Return its index."""
@@ -93,6 +103,7 @@ class GroupDraft:
         earliest = 1 if self._keeps_first_resource else 0
         index = max(addresses, default=earliest) if resource.kind == "address" else len(self.resources)
         self.resources.insert(index, resource)
+        self.update_check_urls()
         return index
 
     @property
@@ -112,11 +123,12 @@ class GroupDraft:
         """Store the values of a resource's fields, and adjust the defaults that depend on them.
 
         The file system type switches between ext4 and nfs to suit the device, and a database's data directory follows
-        the mount point of its disk.
+        the mount point of its disk. See also `update_check_urls`.
         """
         old = resource.arguments
         resource.values |= values
         new = resource.arguments
+        self.update_check_urls()
         if resource.kind != "disk" or resource.original is not None:
             return
         is_share = ":/" in new.get("device", "")
@@ -125,6 +137,20 @@ class GroupDraft:
         for other in self.resources:
             if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
+
+    def update_check_urls(self) -> None:
+        """Point the resources' HTTP checks at the current virtual IP, except those with a URL of the user's choice."""
+        for resource in self.resources:
+            if resource.proposed_url and resource.values.get(URL_KEY) == resource.proposed_url:
+                resource.proposed_url = self._propose_url(resource)
+                resource.values[URL_KEY] = resource.proposed_url
+
+    def _propose_url(self, resource: WizardResource) -> str:
+        if any(other.kind == "balancer" for other in self.resources):  # its real servers would answer
+            return LOOPBACK_URL
+        earlier = self.resources[: self.resources.index(resource)]
+        addresses = (other.values.get(ADDRESS_KEY, "") for other in earlier if other.kind == "address")
+        return propose_url(next(addresses, ""))
 
     def fill_drbd_device(self, volume: WizardResource, devices: Mapping[str, Sequence[str]]) -> None:
         """Give the new file system that follows a DRBD resource its first device, unless another one was entered.
@@ -153,7 +179,8 @@ class GroupDraft:
         values, prefix = (resource.values, CHECK) if resource else (self.options, self.check_prefixes[0])
         may_serve_http = resource is None or resource.title.removesuffix(".service") in WEB_SERVERS
         if not values.get(f"{prefix}kind") and not self.is_edited and may_serve_http:
-            values |= build_check_values({"http": DEFAULT_URL}, prefix)
+            values |= build_check_values({"http": LOOPBACK_URL}, prefix)
+            self.update_check_urls()
         return resource, prefix + (values.get(f"{prefix}kind") or "kind")
 
     # -- Changes by others ---------------------------------------------------------------------------------------------

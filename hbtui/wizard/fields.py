@@ -20,6 +20,7 @@ from hbtui.wizard.resources import (
     ARGUMENT,
     CHECK,
     DRBD_KEY,
+    LOOPBACK_URL,
     POLICY,
     SERVERS_KEY,
     SERVICE_KEY,
@@ -27,7 +28,6 @@ from hbtui.wizard.resources import (
     is_address,
     select_values,
 )
-from hbtui.wizard.templates import DEFAULT_URL
 
 COMMON_PARAMETERS = 5  # agents list their most important parameters first
 COMMON_META_ATTRIBUTES = ("resource-stickiness", "priority", "multiple-active", "requires", "critical")
@@ -173,9 +173,11 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
         "systemd": _("systemd unit"),
         "link": _("network link"),
     }
+    is_on_every_node = prefix != CHECK  # a check of the group
     targets = (
-        FormField("http", "URL", default=DEFAULT_URL, validate=validate_url,
-                  help="Must answer with a success status. Use 127.0.0.1, not the virtual IP."),
+        FormField("http", "URL", default=LOOPBACK_URL, validate=validate_url,
+                  help="Must answer with a success status. Use 127.0.0.1, not the virtual IP." if is_on_every_node
+                  else "Must answer with a success status. Use an address on which this service listens."),
         FormField("tcp", "Port", example="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
         FormField("run", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
         FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),

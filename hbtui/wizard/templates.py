@@ -6,10 +6,9 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, ResourceKind, WizardResource
+from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, LOOPBACK_URL, ResourceKind, WizardResource
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
-DEFAULT_URL = "http://127.0.0.1/"
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
 PATRONI_PRIMARY_URL = f"{PATRONI_URL}/primary"
 
@@ -24,7 +23,7 @@ PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
         "ocf:heartbeat:mysql",
         {"arg.datadir": f"{DEFAULT_MOUNT_POINT}/mysql", "arg.log": "/var/log/mysql.log"},
     ),
-    "web": ("service", "", {"check.kind": "http", "check.http": DEFAULT_URL}),
+    "web": ("service", "", {"check.kind": "http", "check.http": LOOPBACK_URL}),
     "service": ("service", "", {}),
     "balancer": ("balancer", BALANCER_AGENT, {"arg.file": "ldirectord.cf"}),
 }

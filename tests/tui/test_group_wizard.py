@@ -123,7 +123,7 @@ async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
         await tui.press("space")
         assert tui.text.isascii(), tui.text
         await tui.press("escape", "ctrl+r")
-        settings = GroupSettings(resource_check=[("httpd", "http=http://127.0.0.1/")])
+        settings = GroupSettings(resource_check=[("httpd", "http=http://192.168.100.100/")])
         assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
 
 

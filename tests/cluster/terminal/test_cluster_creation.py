@@ -82,7 +82,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.click("Enter Next")
         enter(tmux, "Virtual IP", VIP)
         enter(tmux, "Services", "apache2")
-        tmux.shows("http://127.0.0.1/")
+        tmux.shows(f"http://{VIP}/")
         tmux.click("move it to every node")
         tmux.click("^N Next")
         enter(tmux, "Fence agent", "fence_test")
@@ -99,7 +99,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.shows("The cluster is running", "apache2 on node2", seconds=STEP_TIMEOUT_S)
         assert admin.network.fetch_page() == "node1"
         assert node2.run("cat /etc/ha.d/secrets/*").count("hunter2") >= 1
-        assert "http://127.0.0.1/" in node2.run("cat /etc/ha.d/hbcore.yaml")
+        assert f"http://{VIP}/" in node2.run("cat /etc/ha.d/hbcore.yaml")
         assert "127.0.0.1" in node2.run("hbctl alert list")
         tmux.click("Open dashboard")
         tmux.shows("2/2", "apache2")

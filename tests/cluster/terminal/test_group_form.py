@@ -100,7 +100,7 @@ def test_web_site_is_added_by_mouse_then_extended_by_search_and_deleted(tmp_path
         tmux.press("/", *"beat:dum", "Enter", "S-Up", "C-r")
         group_form.apply_review(tmux)
         until(lambda: list_groups(c) == {"web": [VIP, "Dummy", "apache2"]}, 60)
-        assert all("http://127.0.0.1/" in text for text in read_files(c, "hbcore.yaml"))
+        assert all(f"http://{VIP}/" in text for text in read_files(c, "hbcore.yaml"))
 
         group_form.delete_group(tmux, "web")
         assert [text.strip() for text in read_files(c, "haresources")] == [""]

@@ -16,8 +16,8 @@ from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
-from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
-from hbtui.wizard.templates import TEMPLATES
+from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, URL_KEY, Problems, load_resource, parse_spec
+from hbtui.wizard.templates import TEMPLATES, build_part
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
 
@@ -39,7 +39,7 @@ CONFIG = GroupConfigInfo(
 def start(template: str) -> GroupDraft:
     draft = GroupDraft()
     draft.select_template(TEMPLATES_BY_NAME[template], ["web"])
-    draft.resources[0].values[ADDRESS_KEY] = "10.0.0.5"
+    draft.update_resource(draft.resources[0], {ADDRESS_KEY: "10.0.0.5"})
     return draft
 
 
@@ -82,13 +82,55 @@ def test_drbd_template_is_offered_only_by_hbcored() -> None:
     assert TEMPLATES_BY_NAME["mysql"].requires in set(ABILITIES.verbs) - set(PACEMAKER_ABILITIES.verbs)
 
 
+@pytest.mark.parametrize(
+    ("address", "url"),
+    [
+        ("10.0.0.6/24/eth0", "http://10.0.0.6/"),
+        ("2001:db8::10/64", "http://[2001:db8::10]/"),
+        ("fe80::10/64/eth0", "http://127.0.0.1/"),
+        ("10.0.", "http://127.0.0.1/"),
+    ],
+)
+def test_proposed_check_follows_the_virtual_ip(address: str, url: str) -> None:
+    draft = start("web")
+    draft.update_resource(draft.resources[0], {ADDRESS_KEY: address})
+    assert draft.resources[1].values[URL_KEY] == url
+
+
+def test_proposed_check_avoids_the_address_of_a_load_balancer() -> None:
+    draft = start("web")
+    draft.add_resource(build_part("balancer"))
+    assert draft.resources[1].values[URL_KEY] == "http://127.0.0.1/"
+
+
+@pytest.mark.parametrize("is_configured", [False, True])
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("http://10.0.0.5/", "http://10.0.0.6/"),
+        ("http://127.0.0.1/", "http://127.0.0.1/"),
+        ("http://www.example.org/", "http://www.example.org/"),
+    ],
+)
+def test_new_address_changes_only_a_check_of_the_old_one(before: str, after: str, *, is_configured: bool) -> None:
+    if is_configured:
+        members = [*CONFIG.members[:-1], ResourceConfigInfo(name="httpd", check={"http": before})]
+        draft = GroupDraft.from_config("10.0.0.5", replace(CONFIG, members=members))
+    else:
+        draft = start("web")
+        draft.update_resource(draft.resources[-1], {URL_KEY: before})
+    for typed in ("10.0.0.", "10.0.0.6"):
+        draft.update_resource(draft.resources[0], {ADDRESS_KEY: typed})
+    assert draft.resources[-1].values[URL_KEY] == after
+
+
 def test_templates_produce_one_request_with_their_checks() -> None:
     web, proxy, balancer = start("web"), start("proxy"), start("lb")
     web.resources[1].values[SERVICE_KEY] = "systemd:apache2"
     balancer.resources[1].values["servers"] = "10.0.0.11, 10.0.0.12"
     assert web.build_request() == AddGroup(
         resources=["10.0.0.5", "systemd:apache2"],
-        settings=GroupSettings(name="web2", resource_check=[("apache2", "http=http://127.0.0.1/")]),
+        settings=GroupSettings(name="web2", resource_check=[("apache2", "http=http://10.0.0.5/")]),
     )
     assert proxy.build_request() == AddGroup(
         resources=["10.0.0.5"],
