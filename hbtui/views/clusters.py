@@ -23,7 +23,7 @@ def build_row(name: str, source: StatusSource, incidents: IncidentList, is_curre
         )
     health_label, tone = header.describe_health(source, view.now, incidents.conflicts)
     online = [node.state == "online" for node in status.nodes]
-    started = [header.is_group_up(group) for group in status.groups if group.target_state == "started"]
+    started = [group.is_up for group in status.groups if group.target_state == "started"]
     if fresh:
         summary = next((entry.incident.title.text for entry in incidents.entries), "")
     else:

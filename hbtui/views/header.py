@@ -159,18 +159,11 @@ def _fit_parts(left: Sequence[_Part], right: Sequence[_Part], width: int) -> Cel
     return justify(left_runs, right_runs, width)
 
 
-def is_group_up(group: GroupStatus) -> bool:
-    """True if the group is started, or is in maintenance with all of its resources running."""
-    return group.state == "started" or (
-        group.state == "maintenance" and all(resource.state == "started" for resource in group.resources)
-    )
-
-
 def _render_counts(status: ClusterStatus, *, fresh: bool) -> list[Cell]:
     """Return the parts of the top line for nodes, groups and quorum. Without `fresh` data, they show "?"."""
     online = sum(node.state == "online" for node in status.nodes)
     node_tone = "text" if online == len(status.nodes) else "warn"
-    up = sum(map(is_group_up, status.groups))
+    up = sum(group.is_up for group in status.groups)
     return [
         _render_count(_("nodes"), online, len(status.nodes), node_tone, fresh=fresh),
         _render_count(_("groups"), up, len(status.groups), _choose_group_tone(status.groups), fresh=fresh),

@@ -109,14 +109,14 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
         elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state == "maintenance":
-            yield _make_group_problem("warning", _choose_maintenance_code(group), group)
+            yield _make_group_problem("warning", _choose_maintenance_code(status, group), group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
 
 
-def _choose_maintenance_code(group: GroupStatus) -> str:
-    is_running = all(resource.state == "started" or resource.disabled for resource in group.resources)
-    if group.target_state == "started" and not is_running:
+def _choose_maintenance_code(status: ClusterStatus, group: GroupStatus) -> str:
+    is_failing = any(item.group == group.name and item.resource and item.state == "failing" for item in status.checks)
+    if group.target_state == "started" and (is_failing or not group.is_up):
         return GROUP_DOWN_IN_MAINTENANCE
     return GROUP_IN_MAINTENANCE
 

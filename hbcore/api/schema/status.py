@@ -470,6 +470,13 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         """True if the group should run but does not. A group in transition or in an unknown state is not down."""
         return self.target_state == "started" and self.state in ("stopped", "failed", "blocked")
 
+    @property
+    def is_up(self) -> bool:
+        """True if the group is started, or is in maintenance with all of its enabled resources running."""
+        if self.state == "maintenance":
+            return all(resource.state == "started" or resource.disabled for resource in self.resources)
+        return self.state == "started"
+
     def is_active_on(self, node: str) -> bool:
         """True if the group runs or may be running on the node. A group that is stopping is being released."""
         if node not in self.nodes:

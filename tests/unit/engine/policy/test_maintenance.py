@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import CheckStatus, ClusterStatus
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
@@ -84,6 +84,13 @@ def test_service_stopped_in_maintenance_leads_the_incidents(nodes: int, witnesse
     for node in range(1, nodes + 1):
         first = list_incidents(read_status(sim, node))[0]
         assert (first.kind, first.state, first.action.group) == ("maintenance-down", "warning", DATABASE)
+
+
+@pytest.mark.parametrize(("resource", "kind"), [(DB, "maintenance-down"), ("", "maintenance")])
+def test_only_a_failing_check_of_a_resource_means_a_hung_service(resource: str, kind: str) -> None:
+    status = read_status(database_in_maintenance(2, 0))
+    check = CheckStatus(node="node1", group=DATABASE, name="port", resource=resource, state="failing")
+    assert list_incidents(replace(status, checks=[check]))[0].kind == kind
 
 
 @both_modes
