@@ -20,7 +20,7 @@ from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import (
     ADDRESS_AGENTS,
-    ADDRESS_KEY,
+    BALANCER_AGENT,
     CHECK,
     DEVICE_KEY,
     DRBD_KEY,
@@ -70,12 +70,7 @@ class GroupDraft:
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo, *, has_checks: bool = True) -> GroupDraft:
         resources = list(map(load_resource, config.resources, config.members))
-        draft = cls(group, config, has_checks, resources, _read_options(config))
-        for resource in resources:
-            if url := resource.values.get(URL_KEY):
-                is_virtual_ip = url != LOOPBACK_URL and url == draft._propose_url(resource)
-                resource.proposed_url = url if is_virtual_ip else ""
-        return draft
+        return cls(group, config, has_checks, resources, _read_options(config))
 
     @property
     def check_prefixes(self) -> list[str]:
@@ -128,6 +123,8 @@ class GroupDraft:
         old = resource.arguments
         resource.values |= values
         new = resource.arguments
+        if f"{CHECK}kind" in values and values.get(URL_KEY) == LOOPBACK_URL:  # the field's default, not a choice
+            resource.proposed_url = LOOPBACK_URL
         self.update_check_urls()
         if resource.kind != "disk" or resource.original is not None:
             return
@@ -139,18 +136,20 @@ class GroupDraft:
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
 
     def update_check_urls(self) -> None:
-        """Point the resources' HTTP checks at the current virtual IP, except those with a URL of the user's choice."""
+        """Point the resources' new HTTP checks at the current virtual IP, unless the user has chosen another host."""
         for resource in self.resources:
-            if resource.proposed_url and resource.values.get(URL_KEY) == resource.proposed_url:
+            if resource.has_proposed_url:
+                path = resource.values[URL_KEY].removeprefix(resource.proposed_url)
                 resource.proposed_url = self._propose_url(resource)
-                resource.values[URL_KEY] = resource.proposed_url
+                resource.values[URL_KEY] = resource.proposed_url + path
 
     def _propose_url(self, resource: WizardResource) -> str:
-        if any(other.kind == "balancer" for other in self.resources):  # its real servers would answer
+        """Return the URL of the first virtual IP that is up when the resource starts, or else LOOPBACK_URL."""
+        # A load balancer would pass the request on to its real servers.
+        if any(other.program == BALANCER_AGENT for other in self.resources):
             return LOOPBACK_URL
         earlier = self.resources[: self.resources.index(resource)]
-        addresses = (other.values.get(ADDRESS_KEY, "") for other in earlier if other.kind == "address")
-        return propose_url(next(addresses, ""))
+        return propose_url(next((other.address for other in earlier if other.address), ""))
 
     def fill_drbd_device(self, volume: WizardResource, devices: Mapping[str, Sequence[str]]) -> None:
         """Give the new file system that follows a DRBD resource its first device, unless another one was entered.
@@ -203,6 +202,7 @@ class GroupDraft:
                 draft.options[prefix + setting] = value
         draft.resources = self._rebase_resources(self.config, draft.resources) or draft.resources
         draft.is_edited = self.is_edited
+        draft.update_check_urls()
         return draft
 
     def _rebase_resources(self, old: GroupConfigInfo, current: Sequence[WizardResource]) -> list[WizardResource]:
@@ -225,6 +225,7 @@ class GroupDraft:
                 position += 1
             elif (successor := successors[item.original.name]) is not None:
                 successor.values |= _compare(item.original.values, item.values)
+                successor.proposed_url = item.proposed_url
                 if (item.kind, item.agent) != (item.original.kind, item.original.agent):
                     successor.kind, successor.agent, successor.values = item.kind, item.agent, item.values
                 position = resources.index(successor) + 1

@@ -66,7 +66,9 @@ def build_policy_fields(
     if has_option("check"):
         for prefix in draft.check_prefixes:
             kind = FormField("kind", "Group check", help="Runs on every node. The group leaves a node where it fails.")
-            fields += [*_build_check_fields(kind, prefix), _build_leader_field(prefix)]
+            url = FormField("http", "URL", default=LOOPBACK_URL,
+                            help="Must answer with a success status. Use 127.0.0.1, not the virtual IP.")  # fmt: skip
+            fields += [*_build_check_fields(kind, url, prefix), _build_leader_field(prefix)]
     for option in GROUP_OPTIONS.values():
         if has_option(option.name):
             fields += _build_option_fields(option, draft)
@@ -160,8 +162,8 @@ def _build_groups_validator(known: Sequence[str]) -> Validator:
     return validate
 
 
-def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
-    """Return a choice of the kind of check, with the texts of `kind_field`, and the fields that depend on it."""
+def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str) -> list[FormField]:
+    """Return a choice of the kind of check and the fields that depend on it, with the texts of the given fields."""
 
     def show_for(*kinds: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda values: values[f"{prefix}kind"] in kinds
@@ -173,11 +175,8 @@ def _build_check_fields(kind_field: FormField, prefix: str) -> list[FormField]:
         "systemd": _("systemd unit"),
         "link": _("network link"),
     }
-    is_on_every_node = prefix != CHECK  # a check of the group
     targets = (
-        FormField("http", "URL", default=LOOPBACK_URL, validate=validate_url,
-                  help="Must answer with a success status. Use 127.0.0.1, not the virtual IP." if is_on_every_node
-                  else "Must answer with a success status. Use an address on which this service listens."),
+        replace(url_field, validate=validate_url),
         FormField("tcp", "Port", example="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
         FormField("run", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
         FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),
@@ -212,7 +211,11 @@ def build_resource_fields(
     """Return a resource's arguments, check and policy. An agent's rarely used parameters come last."""
     arguments = _build_argument_fields(resource, catalog)
     kind = FormField("kind", "Health check", help="Notices a service that runs but no longer answers.")
-    settings = [*(_build_check_fields(kind, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
+    url = FormField(
+        "http", "URL", default=LOOPBACK_URL,
+        help="Must answer with a success status. Use an address on which this service listens.",
+    )  # fmt: skip
+    settings = [*(_build_check_fields(kind, url, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
     if has_meta:
         settings += _build_pacemaker_fields(resource)
     elif resource.kind in ("service", "agent"):

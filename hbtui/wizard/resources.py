@@ -49,7 +49,7 @@ class WizardResource:
         name: The configured resource's name, or "".
         verbatim_spec: The configured resource's spec, or "".
         problems: The result of the nodes' validation, or None if they have not validated the current values.
-        proposed_url: The URL last proposed for its check. "" if it is configured with a URL of the user's choice.
+        proposed_url: The URL that the wizard has last proposed for its HTTP check.
     """
 
     kind: ResourceKind
@@ -86,6 +86,20 @@ class WizardResource:
     def program(self) -> str:
         """The agent, script or unit that runs it; for a bare address, that address."""
         return self.spec.partition("::")[0]
+
+    @property
+    def address(self) -> str:
+        """Its virtual IP as it was entered, or "" if it has none."""
+        if self.kind == "agent" and self.agent.rpartition(":")[2] in ADDRESS_AGENTS:
+            return self.arguments.get("ip") or self.arguments.get("ipv6addr", "")
+        return self.values.get(ADDRESS_KEY, "") if self.kind == "address" else ""
+
+    @property
+    def has_proposed_url(self) -> bool:
+        """True if it has a new HTTP check of `proposed_url`, or of a path below that."""
+        if self.original is not None and URL_KEY in self.original.values:
+            return False
+        return self.values.get(URL_KEY, "").startswith(self.proposed_url)
 
     @property
     def title(self) -> str:

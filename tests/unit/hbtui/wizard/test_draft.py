@@ -17,7 +17,7 @@ from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, URL_KEY, Problems, load_resource, parse_spec
-from hbtui.wizard.templates import TEMPLATES, build_part
+from hbtui.wizard.templates import TEMPLATES
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
 
@@ -34,6 +34,13 @@ CONFIG = GroupConfigInfo(
     options={"failback": "after 5m", "exclusive": "true"},
     checks={"uplink": {"link": "eth1"}},
 )
+
+
+def load_site(specs: list[str], check: dict[str, str] | None = None) -> GroupDraft:
+    """Return the draft of a configured group whose last resource has the check."""
+    members = [ResourceConfigInfo(name=spec) for spec in specs[:-1]]
+    members.append(ResourceConfigInfo(name=specs[-1], check=check or {}))
+    return GroupDraft.from_config("web", replace(CONFIG, resources=specs, members=members))
 
 
 def start(template: str) -> GroupDraft:
@@ -97,31 +104,58 @@ def test_proposed_check_follows_the_virtual_ip(address: str, url: str) -> None:
     assert draft.resources[1].values[URL_KEY] == url
 
 
-def test_proposed_check_avoids_the_address_of_a_load_balancer() -> None:
-    draft = start("web")
-    draft.add_resource(build_part("balancer"))
-    assert draft.resources[1].values[URL_KEY] == "http://127.0.0.1/"
+@pytest.mark.parametrize(
+    ("first", "url"),
+    [
+        (["ocf:heartbeat:IPaddr2::ip=10.0.0.5"], "http://10.0.0.5/"),
+        (["10.0.0.5", "ldirectord::ldirectord.cf"], "http://127.0.0.1/"),
+        ([], "http://127.0.0.1/"),
+    ],
+)
+def test_check_is_proposed_for_a_configured_web_server(first: list[str], url: str) -> None:
+    draft = load_site([*first, "apache2"])
+    draft.prepare_check(None)
+    assert draft.resources[-1].values[URL_KEY] == url
 
 
-@pytest.mark.parametrize("is_configured", [False, True])
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ("http://10.0.0.5/", "http://10.0.0.6/"),
+        ("http://10.0.0.5/health", "http://10.0.0.6/health"),
         ("http://127.0.0.1/", "http://127.0.0.1/"),
         ("http://www.example.org/", "http://www.example.org/"),
     ],
 )
-def test_new_address_changes_only_a_check_of_the_old_one(before: str, after: str, *, is_configured: bool) -> None:
-    if is_configured:
-        members = [*CONFIG.members[:-1], ResourceConfigInfo(name="httpd", check={"http": before})]
-        draft = GroupDraft.from_config("10.0.0.5", replace(CONFIG, members=members))
-    else:
-        draft = start("web")
-        draft.update_resource(draft.resources[-1], {URL_KEY: before})
+def test_new_address_changes_only_a_check_of_the_old_one(before: str, after: str) -> None:
+    draft = start("web")
+    draft.update_resource(draft.resources[-1], {URL_KEY: before})
     for typed in ("10.0.0.", "10.0.0.6"):
         draft.update_resource(draft.resources[0], {ADDRESS_KEY: typed})
     assert draft.resources[-1].values[URL_KEY] == after
+
+
+def test_virtual_ip_is_proposed_again_after_the_check_was_dropped() -> None:
+    draft = start("web")
+    draft.update_resource(draft.resources[1], {"check.kind": "", URL_KEY: ""})
+    draft.update_resource(draft.resources[1], {"check.kind": "http", URL_KEY: "http://127.0.0.1/"})
+    assert draft.resources[1].values[URL_KEY] == "http://10.0.0.5/"
+
+
+@pytest.mark.parametrize("url", ["http://10.0.0.5/", "http://127.0.0.1/"])
+def test_configured_check_is_never_rewritten(url: str) -> None:
+    draft = load_site(["10.0.0.5", "apache2"], {"http": url})
+    for _ in range(2):
+        draft.resources.reverse()
+        draft.update_check_urls()
+        assert [item.values[URL_KEY] for item in draft.resources if not item.address] == [url]
+
+
+def test_proposed_check_follows_an_address_that_someone_else_has_changed() -> None:
+    draft = load_site(["10.0.0.5", "apache2"])
+    draft.prepare_check(None)
+    newer = load_site(["10.0.0.6", "apache2"]).config
+    assert newer is not None
+    assert draft.rebase(newer).resources[-1].values[URL_KEY] == "http://10.0.0.6/"
 
 
 def test_templates_produce_one_request_with_their_checks() -> None:
