@@ -14,7 +14,9 @@ import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from enum import Enum, auto
+from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
@@ -50,7 +52,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.commands import SUSPENSION_REASON
-from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
+from hbcore.model.config import Address, CheckDef, CheckKind, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import has_same_resources, list_resource_keys
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
@@ -464,6 +466,7 @@ def prepare(
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
             (`Rollout.require_quorum`). Or the running
             nodes cannot switch to the new settings (`Transition.require_safe`), or one would lose access to its disks.
+            Or a resource's health check would test a virtual IP that the change removes.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -475,6 +478,8 @@ def prepare(
             raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
+    if has_changes and policy is not EditPolicy.FORCE:
+        _require_no_stale_check(parse_draft(before), parse_draft(after))
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -597,6 +602,30 @@ def _require_no_lost_stop(draft: Changeset) -> None:
     for name, old_name in draft.renamed_groups.items():
         if old_name in held:
             raise ControlError("change-would-start", group=old_name, name=name)
+
+
+def _require_no_stale_check(old_config: ClusterConfig, new_config: ClusterConfig) -> None:
+    """Refuse to remove a virtual IP that a resource's check still tests. The service would then fail on every node."""
+    removed = _find_virtual_ips(old_config) - _find_virtual_ips(new_config)
+    for group in new_config.groups:
+        for resource in group.resources:
+            if resource.check is not None and (ip := _find_checked_ip(resource.check)) in removed:
+                raise ControlError("change-checked-address", resource=resource.name, group=group.display_name, ip=ip)
+
+
+def _find_checked_ip(check: CheckDef) -> str:
+    """Return the IP address to which a check connects, in canonical form, or "" if it names none."""
+    if check.kind not in (CheckKind.HTTP, CheckKind.TCP):
+        return ""
+    url = check.target if check.kind is CheckKind.HTTP else f"//{check.target}"
+    try:
+        return str(ip_address(urlsplit(url).hostname or ""))
+    except ValueError:  # a host name
+        return ""
+
+
+def _find_virtual_ips(config: ClusterConfig) -> set[str]:
+    return {address.ip for group in config.groups for address in group.addresses}
 
 
 def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

@@ -128,6 +128,16 @@ def test_repeated_drop_does_not_remove_a_second_instance(place: Path) -> None:
     assert load_group(place, 0).resources[-1].args == ("x=1",)
 
 
+@pytest.mark.parametrize("check", ["http=http://{}/health", "http=https://{}:8443/", "tcp={}:80"])
+def test_address_is_changed_only_together_with_its_check(place: Path, check: str) -> None:
+    old, new = "192.168.100.110", "192.168.100.111"
+    change(place, f"group add {old} named --name db --resource-check named {check.format(old)}")
+    edit = f"group edit db --set {old} {new}"
+    assert hbctl(place, edit)[1]["error"]["code"] == "change-checked-address"
+    change(place, f"{edit} --resource-check named {check.format(new)}")
+    change(place, "group delete db")
+
+
 def test_group_and_its_checks_are_one_change(place: Path) -> None:
     checks = "--resource-check 2 'http=http://127.0.0.1/?a:b=c' --resource-check 2 fall=4 --check up link=lo"
     change(place, f"group add 192.168.100.110 named --name db --policy 2:stop_timeout=99 {checks} --all-fail stop")
