@@ -819,6 +819,11 @@ class ClusterConfig(Struct, frozen=True):
     def peers_of(self, node: str) -> tuple[str, ...]:
         return tuple(name for name in self.nodes if name != node)
 
+    @property
+    def virtual_ips(self) -> set[str]:
+        """The virtual IP addresses of all groups, without prefixes."""
+        return {address.ip for group in self.groups for address in group.addresses}
+
     def ping_addresses(self, ping: str) -> tuple[str, ...]:
         """Return the members of the ping group `ping`, or `ping` itself if it is a ping node or gateway."""
         return next((group.members for group in self.ping_groups if group.name == ping), (ping,))

@@ -163,7 +163,7 @@ def _build_groups_validator(known: Sequence[str]) -> Validator:
 
 
 def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str) -> list[FormField]:
-    """Return a choice of the kind of check and the fields that depend on it, with the texts of the given fields."""
+    """Return the fields of a health check. `kind_field` and `url_field` supply their own labels and help texts."""
 
     def show_for(*kinds: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda values: values[f"{prefix}kind"] in kinds

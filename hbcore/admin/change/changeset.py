@@ -171,7 +171,7 @@ class Changeset(Struct, frozen=True):
         if self.rollout is None:
             return []
         known = {resource.name for group in self.rollout.groups.values() for resource in group.resources}
-        known |= {address.ip for group in parse_draft(self.before).groups for address in group.addresses}
+        known |= parse_draft(self.before).virtual_ips
         return [item for group in parse_draft(self.after).groups for item in group.addresses if item.ip not in known]
 
     @property
@@ -464,9 +464,9 @@ def prepare(
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
-            (`Rollout.require_quorum`). Or the running
-            nodes cannot switch to the new settings (`Transition.require_safe`), or one would lose access to its disks.
-            Or a resource's health check would test a virtual IP that the change removes.
+            (`Rollout.require_quorum`). Also raised if the running nodes cannot switch to the new settings
+            (`Transition.require_safe`), if one would lose access to its disks, or if the change removes a virtual IP
+            that a resource's health check tests.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -606,7 +606,7 @@ def _require_no_lost_stop(draft: Changeset) -> None:
 
 def _require_no_stale_check(old_config: ClusterConfig, new_config: ClusterConfig) -> None:
     """Refuse to remove a virtual IP that a resource's check still tests. The service would then fail on every node."""
-    removed = _find_virtual_ips(old_config) - _find_virtual_ips(new_config)
+    removed = old_config.virtual_ips - new_config.virtual_ips
     for group in new_config.groups:
         for resource in group.resources:
             if resource.check is not None and (ip := _find_checked_ip(resource.check)) in removed:
@@ -622,10 +622,6 @@ def _find_checked_ip(check: CheckDef) -> str:
         return str(ip_address(urlsplit(url).hostname or ""))
     except ValueError:  # a host name
         return ""
-
-
-def _find_virtual_ips(config: ClusterConfig) -> set[str]:
-    return {address.ip for group in config.groups for address in group.addresses}
 
 
 def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

@@ -640,7 +640,7 @@ def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem,
     address in the same subnet. IPv6 addresses have no labels, so they are not checked.
     """
     findings = ProblemReport("haresources")
-    vips = {address.ip for group in config.groups for address in group.addresses}
+    vips = config.virtual_ips
     if not vips & list_local_addresses(proc):
         return ()  # avoids opening a netlink socket
     try:
@@ -663,7 +663,7 @@ def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ..
     This host would then answer ARP requests for the address even while another node runs its group.
     """
     findings = ProblemReport("haresources")
-    if not {address.ip for group in config.groups for address in group.addresses} & list_local_addresses(proc):
+    if not config.virtual_ips & list_local_addresses(proc):
         return ()  # avoids opening a netlink socket
     try:
         loopback_ips = list_loopback_addresses()

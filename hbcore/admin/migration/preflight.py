@@ -53,7 +53,7 @@ def read_interfaces(config: ClusterConfig) -> InterfaceTable:
     async def read() -> InterfaceTable:
         client = NetlinkClient()
         try:
-            vips = {address.ip for group in config.groups for address in group.addresses}
+            vips = config.virtual_ips
             return InterfaceTable(await client.list_interfaces(), await client.list_addresses(), vips)
         finally:
             client.close()

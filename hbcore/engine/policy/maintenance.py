@@ -177,7 +177,7 @@ def _update_frozen(
 def _may_end_without_instance(state: EngineState, group: Group) -> bool:
     """True if this node may end the maintenance of a group that runs nowhere.
 
-    A witness leaves that to the servers, unless the group was removed and none of them has it anymore.
+    A witness may do so only if the group has been removed and no server still reports it.
     """
     if not state.is_witness:
         return True
