@@ -8,7 +8,12 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE, encode_maintenance
+from hbcore.engine.operator.overrides import (
+    FROZEN_OVERRIDE,
+    NODE_MAINTENANCE_OVERRIDE,
+    MaintenanceOverride,
+    encode_maintenance,
+)
 from hbcore.engine.policy import maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
@@ -76,6 +81,9 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         owner = _find_owner(state, group, now_ns)
         steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
+    for name, current in _select_unknown_groups(state, command).items():
+        steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off"))
+        overrides.append((FROZEN_OVERRIDE, name, encode_maintenance(current.owner, ending=True), 0))
     for node in _select_nodes(state, command):
         if state.is_in_maintenance(node):
             steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
@@ -123,6 +131,17 @@ def _select_groups(state: EngineState, command: Command) -> list[Group]:
     if command.verb is CommandVerb.UNDO:
         return [state.groups[name] for name in _list_restored(command, SettingKind.GROUP_MAINTENANCE)]
     return [group for name, group in state.groups.items() if command.group in ("", name)]
+
+
+def _select_unknown_groups(state: EngineState, command: Command) -> dict[str, MaintenanceOverride]:
+    """Return the maintenances, by group, that a command for the whole cluster ends although this node lacks the group.
+
+    A node that has missed the removal of a group can begin such a maintenance.
+    """
+    if command.verb is CommandVerb.UNDO or command.node or command.group:
+        return {}
+    names = (override.subject for override in state.overrides.all() if override.subject not in state.groups)
+    return {name: current for name in names if (current := state.maintenance_of(name)) and not current.ending}
 
 
 def _select_nodes(state: EngineState, command: Command) -> list[str]:

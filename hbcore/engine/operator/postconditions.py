@@ -106,7 +106,8 @@ def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Ite
     if removed := names - state.groups.keys():
         if plan.command.verb not in VERBS_THAT_END_A_REMOVAL:
             yield _unmet("command-superseded", final=True, subject=min(removed))
-        return
+        if plan.command.verb is not CommandVerb.MAINTENANCE_OFF:  # which may have other groups to wait for
+            return
     for check in (*COMMON_CHECKS, *POSTCONDITIONS[plan.command.verb]):
         yield from check(state, pending, now_ns)
 
@@ -312,7 +313,8 @@ def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: 
 
 
 def _maintained_groups(state: EngineState, pending: PendingCommand) -> list[Group]:
-    return [state.groups[subject] for kind, subject, _, _ in pending.plan.overrides if kind == FROZEN_OVERRIDE]
+    names = (subject for kind, subject, _, _ in pending.plan.overrides if kind == FROZEN_OVERRIDE)
+    return [state.groups[name] for name in names if name in state.groups]
 
 
 def _check_frozen(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:

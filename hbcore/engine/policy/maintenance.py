@@ -169,19 +169,20 @@ def _update_frozen(
     adopt = instances == [state.node_name] and not _may_check_rise(group, now_ns)
     if policy.vote_in_maintenance(state, group, now_ns, adopt=adopt):
         _adopt(state, group, now_ns)
-    elif may_end and not instances and _may_end_without_instance(state, group):
+    elif may_end and not instances and _may_end_without_instance(state, group, now_ns):
         _end(state, group, override, now_ns)
         _thaw(state, group, now_ns)
 
 
-def _may_end_without_instance(state: EngineState, group: Group) -> bool:
+def _may_end_without_instance(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node may end the maintenance of a group that runs nowhere.
 
-    A witness may do so only if the group has been removed and no server still reports it.
+    A witness may do so only if the group has been removed, and every server that has reported it is off.
     """
     if not state.is_witness:
         return True
-    return group.is_removed and state.peer_reports(group).keys().isdisjoint(state.servers)
+    servers = state.peer_reports(group).keys() & state.servers
+    return group.is_removed and all(_is_off(state, state.peers[name], now_ns) for name in servers)
 
 
 def _may_check_rise(group: Group, now_ns: int) -> bool:
