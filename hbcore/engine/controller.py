@@ -226,7 +226,8 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
-    if can_start_resources(state, group, now_ns) and not group.lifecycle.busy and not has_had_other_owner:
+    is_allowed = can_start_resources(state, group, now_ns) and not eligibility.needs_newer_version(state, group)
+    if is_allowed and not group.lifecycle.busy and not has_had_other_owner:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
@@ -245,6 +246,8 @@ def _may_stay_suspended(state: EngineState, group: Group, now_ns: int) -> bool:
         return True
     is_guarded = group.gated and not state.pulse.guard_error
     if not is_guarded or not state.is_enabled(group.name) or suspended_ns >= lease.grace_ns:
+        return False
+    if eligibility.needs_newer_version(state, group):  # another node can serve sooner
         return False
     if can_start_resources(state, group, now_ns):  # only an operation in progress delays the resumption
         return True

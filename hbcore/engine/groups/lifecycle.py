@@ -301,6 +301,11 @@ class GroupLifecycle:
         return bool(startable) and all(entry.is_started for entry in startable)
 
     @property
+    def lacks_address(self) -> bool:
+        """True if starting the group would add an address."""
+        return any(entry.resource.address and not entry.is_started for entry in self._startable)
+
+    @property
     def records(self) -> tuple[ResourceRecord, ...]:
         """The records of the resources that may be running, in start order."""
         return tuple(

@@ -39,7 +39,7 @@ class Cluster(MajorityChecker):
     """A simulated cluster in which no service or address may start while it runs anywhere.
 
     A layout is written as in haresources, with "|" between the groups. The group that begins with "ip2" prefers node2.
-    A group is exclusive if it has "db" or "fs", unless it ends with "~".
+    A group is exclusive if it has "db" or "fs", unless it ends with "~". One that ends with "!" runs only on node1.
 
     Attributes:
         operations: The starts and stops since the last commit, such as "-db +db:new". Those on node2 end with "@2".
@@ -63,9 +63,11 @@ class Cluster(MajorityChecker):
     def build(self, layout: str, policy: ResourcePolicy = POLICY) -> ClusterConfig:
         groups = []
         for line in layout.split("|"):
-            resources = tuple(build_resource(word, policy) for word in line.replace("~", "").split())
+            resources = tuple(build_resource(word, policy) for word in line.strip("~! ").split())
             name = resources[0].name
             prefer = sorted(self.config.resource_nodes, key=lambda node: name == "ip2" and node != "node2")
+            if "!" in line:
+                prefer = ["node1"]
             exclusive = ("db" in line or "fs" in line) and "~" not in line
             groups.append(GroupDef(name, tuple(prefer), resources, exclusive))
         return replace(self.config, groups=tuple(groups), version=ConfigVersion(self.config.version.number + 1))
@@ -252,6 +254,43 @@ def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> 
     assert cluster.run(45) == "+ip"
 
 
+def move_alias_during_outage(base: ClusterConfig, services: str) -> Cluster:
+    """Return a cluster in which node1's lease has expired, and node2 has started an address of its group."""
+    cluster = boot_cluster(base, f"ip alias {services} !")
+    cluster.isolate(cluster.first)
+    cluster.commit(f"ip {services} ! | ip2 alias", without=cluster.first)
+    assert cluster.run(3.8) == "-ip -alias +ip2@2 +alias@2"
+    cluster.operations.clear()
+    cluster.world.network.interface_faults.clear()
+    return cluster
+
+
+@pytest.mark.parametrize("services", ["", "web"])
+def test_outdated_group_does_not_resume_after_its_lease_expired(base: ClusterConfig, services: str) -> None:
+    cluster = move_alias_during_outage(base, services)
+    assert "+" not in cluster.run(6)
+    cluster.first.load_config(cluster.config)
+    cluster.run(4)
+    assert cluster.answers(cluster.first, IPS["ip"])
+    assert not cluster.answers(cluster.first, IPS["alias"])
+
+
+def test_new_hbcored_adds_no_address_of_an_outdated_group(base: ClusterConfig) -> None:
+    cluster = move_alias_during_outage(base, "web")
+    cluster.first.kill_hbcored()
+    cluster.first.start_hbcored()
+    assert cluster.run(10) == ""
+    cluster.first.load_config(cluster.config)
+    assert cluster.run(4) == "+ip"
+
+
+def test_outdated_group_resumes_without_a_restart_once_it_has_the_version(base: ClusterConfig) -> None:
+    cluster = move_alias_during_outage(base, "web")
+    cluster.run(0.5)
+    cluster.first.load_config(cluster.config)
+    assert cluster.run(4) == "+ip"
+
+
 def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfig) -> None:
     cluster = boot_cluster(base, "ip db:old")
     cluster.second.power_off()
@@ -281,19 +320,57 @@ def test_change_that_overlaps_with_maintenance_waits_for_its_end(base: ClusterCo
     assert [item.removesuffix("@2") for item in cluster.operations if "db" in item] == ["-db:old", "+db:new"]
 
 
-def test_witness_ends_the_maintenance_of_a_group_that_no_server_has() -> None:
+def freeze_removed_group_on_witness(*, lost: bool = False) -> tuple[Cluster, SimMachine]:
+    """Return a cluster and its witness, the only node that still has "ip2". With `lost`, node2 failed beforehand."""
     cluster = boot_cluster(replace(build_cluster(3, witnesses=1), timing=PROFILES["vm"]), "ip db | ip2")
     witness = cluster.world.machines[2]
+    if lost:
+        cluster.second.can_boot = False
+        cluster.second.power_off()
     cluster.commit("ip db", without=witness)
-    cluster.run(5)
+    cluster.run(6)
     assert witness.run_command("maintenance-on", "", "ip2") == ""
     cluster.run(2)
     witness.load_config(cluster.config)
     cluster.run(2)
-    assert witness.run_command("maintenance-off") == ""
+    return cluster, witness
+
+
+def list_nodes_in_maintenance(cluster: Cluster, group: str) -> list[str]:
+    machines = cluster.world.machines
+    return [machine.name for machine in machines if machine.engine and machine.engine.state.maintenance_of(group)]
+
+
+@pytest.mark.parametrize("index", [0, 2], ids=["server", "witness"])
+def test_any_node_ends_the_maintenance_of_a_group_that_no_server_has(index: int) -> None:
+    cluster, witness = freeze_removed_group_on_witness()
+    assert cluster.world.machines[index].run_command("maintenance-off") == ""
     cluster.run(4)
+    assert list_nodes_in_maintenance(cluster, "ip2") == []
     assert witness.engine is not None
     assert list(witness.engine.state.groups) == ["ip"]
+
+
+def test_maintenance_of_a_removed_group_ends_once_its_lost_server_is_confirmed_off() -> None:
+    cluster, _ = freeze_removed_group_on_witness(lost=True)
+    assert cluster.first.run_command("maintenance-off") == ""
+    cluster.run(4)
+    assert list_nodes_in_maintenance(cluster, "ip2") == ["node1", "node3"]
+    assert cluster.first.run_command("fence", "node2") == ""
+    cluster.run(4)
+    assert list_nodes_in_maintenance(cluster, "ip2") == []
+
+
+def test_end_of_maintenance_waits_for_the_groups_that_have_not_been_removed() -> None:
+    cluster, _ = freeze_removed_group_on_witness()
+    assert cluster.first.run_command("maintenance-on", "", "ip") == ""
+    cluster.run(2)
+    cluster.second.kernel.services.add(("ip", "db"))
+    assert cluster.first.run_command("maintenance-off") == ""
+    cluster.run(4)
+    assert cluster.first.engine is not None
+    *_, command = cluster.first.engine.pending_commands.values()
+    assert [unmet.code for unmet in command.unmet] == ["maintenance-duplicate"]
 
 
 @pytest.mark.parametrize("address", ["ip", "ip2"])
