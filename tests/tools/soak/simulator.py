@@ -3,7 +3,8 @@
     python -m tests.tools.soak.simulator [--runs N] [--fresh] [--processes N]
 
 The totals and their page in docs/internals/verification are updated after each batch of 100 runs. An interrupted run
-therefore resumes, even on another machine or a newer commit. Use --fresh after a change of the engine.
+therefore resumes, even on another machine or a newer commit. Use --fresh after a change of the engine. Without it, the
+seeds that have failed are run again first. Those that pass now stay on the page, but no longer affect the exit status.
 """
 
 from __future__ import annotations
@@ -99,13 +100,26 @@ def run_seed(name: str, seed: int, revision: str) -> Outcome:
     return Outcome(name, seed, revision, len(worlds[0].machines), result.duration_ns / SECOND, violations, gaps, counts)
 
 
+class Violation(Struct):
+    """A failed run. `passed_at` is a later commit with which the same seed has passed, or ""."""
+
+    scenario: str
+    seed: int
+    text: str
+    passed_at: str = ""
+
+    def __str__(self) -> str:
+        remark = f". This seed passes with {self.passed_at}" if self.passed_at else ""
+        return f"{self.scenario} {self.seed}: {self.text}{remark}"
+
+
 class Totals(Struct):
     """The sum of all runs so far. `sizes` (node counts) and `gaps` are counted per scenario."""
 
     runs: int = 0
     seconds: float = 0
     commits: list[str] = field(default_factory=list)
-    violations: list[str] = field(default_factory=list)
+    violations: list[Violation] = field(default_factory=list)
     sizes: dict[str, dict[str, int]] = field(default_factory=dict)
     gaps: dict[str, dict[str, int]] = field(default_factory=dict)
     counts: dict[str, int] = field(default_factory=dict)
@@ -115,10 +129,14 @@ class Totals(Struct):
         self.seconds += outcome.seconds
         self.commits = list(dict.fromkeys((*self.commits, outcome.commit)))
         if outcome.violations:
-            self.violations.append(f"{outcome.scenario} {outcome.seed}: {'; '.join(outcome.violations)}")
+            self.violations.append(Violation(outcome.scenario, outcome.seed, "; ".join(outcome.violations)))
         for table, keys in ((self.sizes, [str(outcome.nodes)]), (self.gaps, outcome.gaps)):
             table[outcome.scenario] = dict(Counter(table.get(outcome.scenario)) + Counter(keys))
         self.counts = dict(Counter(self.counts) + Counter(outcome.counts))
+
+    @property
+    def open_violations(self) -> list[Violation]:
+        return [violation for violation in self.violations if not violation.passed_at]
 
     def save(self) -> None:
         TOTALS_FILE.write_bytes(json.format(json.encode(self, order="deterministic")) + b"\n")
@@ -159,6 +177,10 @@ def main() -> int:
     options = parser.parse_args()
     totals = Totals() if options.fresh else json.decode(TOTALS_FILE.read_bytes(), type=Totals)
     revision = current_commit()
+    for violation in totals.open_violations:
+        if not run_seed(violation.scenario, violation.seed, revision).violations:
+            violation.passed_at = revision
+            totals.save()
     with ProcessPoolExecutor(options.processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,)) as pool:
         futures = [pool.submit(run_seed, name, seed, revision) for name, seed in list_seeds(totals.runs, options.runs)]
         try:
@@ -166,14 +188,14 @@ def main() -> int:
                 totals.add(future.result())
                 if totals.runs % BATCH_SIZE == 0:
                     totals.save()
-                    print(f"{totals.runs} of {options.runs} runs", *totals.violations, sep="\n  ", flush=True)
+                    print(f"{totals.runs} of {options.runs} runs", *totals.open_violations, sep="\n  ", flush=True)
         finally:
             pool.shutdown(cancel_futures=True)  # otherwise an interrupt would wait for all remaining runs
     missing = [kind for kind in (*majority_scenario.FAULT_WEIGHTS, "switch") if f"fault {kind}" not in totals.counts]
     if missing and totals.runs >= RUNS:
         print(f"faults that were never injected: {', '.join(missing)}")
         return 1
-    return 1 if totals.violations else 0
+    return 1 if totals.open_violations else 0
 
 
 if __name__ == "__main__":
