@@ -166,9 +166,10 @@ class CreateClusterFlow(ProvisionFlow):
             self._proposed_check = "http" if find_web_server(values["services"].split()) else ""
             self.service.form.set_values({"check": self._proposed_check})
             values = self.service.form.values
-        if event.key in ("address", "services", "check") and values["http"] == self._proposed_url:
+        if event.key in ("address", "services", "check") and values["http"].startswith(self._proposed_url):
+            path = values["http"].removeprefix(self._proposed_url)
             self._proposed_url = propose_url(values["address"])
-            self.service.form.set_values({"http": self._proposed_url})
+            self.service.form.set_values({"http": self._proposed_url + path})
 
     def build_host_options(self) -> SetupOptions:
         values = self.hosts.form.values
