@@ -115,7 +115,8 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
 
 
 def _choose_maintenance_code(status: ClusterStatus, group: GroupStatus) -> str:
-    is_failing = any(item.group == group.name and item.resource and item.state == "failing" for item in status.checks)
+    failing = (check for check in status.checks if check.group == group.name and check.state == "failing")
+    is_failing = any(check.node == group.node for check in failing)
     if group.target_state == "started" and (is_failing or not group.is_up):
         return GROUP_DOWN_IN_MAINTENANCE
     return GROUP_IN_MAINTENANCE

@@ -86,10 +86,13 @@ def test_service_stopped_in_maintenance_leads_the_incidents(nodes: int, witnesse
         assert (first.kind, first.state, first.action.group) == ("maintenance-down", "warning", DATABASE)
 
 
-@pytest.mark.parametrize(("resource", "kind"), [(DB, "maintenance-down"), ("", "maintenance")])
-def test_only_a_failing_check_of_a_resource_means_a_hung_service(resource: str, kind: str) -> None:
+@pytest.mark.parametrize(
+    ("node", "resource", "kind"),
+    [("node1", DB, "maintenance-down"), ("node1", "", "maintenance-down"), ("node2", "", "maintenance")],
+)
+def test_only_a_failing_check_on_the_owner_means_a_hung_service(node: str, resource: str, kind: str) -> None:
     status = read_status(database_in_maintenance(2, 0))
-    check = CheckStatus(node="node1", group=DATABASE, name="port", resource=resource, state="failing")
+    check = CheckStatus(node=node, group=DATABASE, name="port", resource=resource, state="failing")
     assert list_incidents(replace(status, checks=[check]))[0].kind == kind
 
 
