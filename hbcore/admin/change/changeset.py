@@ -14,15 +14,13 @@ import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from enum import Enum, auto
-from ipaddress import ip_address
 from pathlib import Path
-from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import shared_secrets
+from hbcore.admin.change import checked_addresses, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
@@ -52,7 +50,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.commands import SUSPENSION_REASON
-from hbcore.model.config import Address, CheckDef, CheckKind, ClusterConfig, ConfigVersion, Voters
+from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import has_same_resources, list_resource_keys
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
@@ -64,7 +62,7 @@ class EditPolicy(Enum):
 
     REFUSE = auto()
     COMMIT = auto()  # this node's edits are part of the change
-    FORCE = auto()  # like COMMIT, and the change also replaces diverged versions
+    FORCE = auto()  # like COMMIT, but also replaces diverged versions, and may take a virtual IP away from a check
 
 
 class Changeset(Struct, frozen=True):
@@ -465,8 +463,8 @@ def prepare(
     Raises:
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
             (`Rollout.require_quorum`). Also raised if the running nodes cannot switch to the new settings
-            (`Transition.require_safe`), if one would lose access to its disks, or if the change removes a virtual IP
-            that a resource's health check tests.
+            (`Transition.require_safe`), if one would lose access to its disks, or if the change takes a virtual IP
+            away from a health check and is not forced.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -479,7 +477,7 @@ def prepare(
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
     if has_changes and policy is not EditPolicy.FORCE:
-        _require_no_stale_check(parse_draft(before), parse_draft(after))
+        _require_checked_addresses(before, after)
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -604,24 +602,9 @@ def _require_no_lost_stop(draft: Changeset) -> None:
             raise ControlError("change-would-start", group=old_name, name=name)
 
 
-def _require_no_stale_check(old_config: ClusterConfig, new_config: ClusterConfig) -> None:
-    """Refuse to remove a virtual IP that a resource's check still tests. The service would then fail on every node."""
-    removed = old_config.virtual_ips - new_config.virtual_ips
-    for group in new_config.groups:
-        for resource in group.resources:
-            if resource.check is not None and (ip := _find_checked_ip(resource.check)) in removed:
-                raise ControlError("change-checked-address", resource=resource.name, group=group.display_name, ip=ip)
-
-
-def _find_checked_ip(check: CheckDef) -> str:
-    """Return the IP address to which a check connects, in canonical form, or "" if it names none."""
-    if check.kind not in (CheckKind.HTTP, CheckKind.TCP):
-        return ""
-    url = check.target if check.kind is CheckKind.HTTP else f"//{check.target}"
-    try:
-        return str(ip_address(urlsplit(url).hostname or ""))
-    except ValueError:  # a host name
-        return ""
+def _require_checked_addresses(before: FileContents, after: FileContents) -> None:
+    if error := checked_addresses.find_lost_address(parse_draft(before), parse_draft(after)):
+        raise ControlError.from_message(error)
 
 
 def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

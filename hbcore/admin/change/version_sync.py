@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.change import ha_cf_change, shared_secrets
+from hbcore.admin.change import checked_addresses, ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.secrets import find_witness_leaks
@@ -295,11 +295,13 @@ def _inspect_edits(
         return None
     loaded = loaded_files.read(runtime_dir)
     draft = parse_draft(files)
-    edited_groups = list_edited_groups(parse_draft({**files, **select_shared(head.files)}).groups, draft.groups)
+    committed = parse_draft({**files, **select_shared(head.files)})
+    edited_groups = list_edited_groups(committed.groups, draft.groups)
+    error = _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
         draft=draft,
-        error=_find_error(validate_files(store.config_dir, files).findings),
+        error=error or checked_addresses.find_lost_address(committed, draft),
         is_loaded=compute_shared_digest(files) == loaded.digest or _is_autoreloaded(head, files),
         held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
     )

@@ -131,8 +131,8 @@ MESSAGES: dict[str, str] = {
     "remaining links to a node that is down cannot be verified.",
     "change-last-link": "This change would leave no heartbeat link between {node} and {other} that is known to work. "
     "Add another one first with `hbctl link add`; see `hbctl link list`.",
-    "change-checked-address": "This change removes {ip}, which the health check of {resource} in {group} tests. The "
-    "check would fail on every node. Edit the check in the same change, or remove it first.",
+    "change-checked-address": "This change takes {ip} away from the health check {check} of {group}. The check would "
+    "fail, or test another server. Edit the check in the same change, or remove it first.",
     "change-watchdog-armed": "The watchdog {device} is armed on {node}, and would reset it after a reload without "
     "that device. Stop hbcored on one node at a time, and make the change there with --local.",
     "change-cluster-name": "The name of a running cluster ({name}) cannot be changed. Stop all nodes first.",

@@ -15,6 +15,7 @@ from tests.support.cluster.queries import start_hbcored, until, write_file
 
 NODES = ("node1", "node2")
 SECOND = "192.168.100.101"
+THIRD = "192.168.100.102"
 SERVICE = """#!/bin/sh
 case $2 in start) touch /var/log/data-$1;; stop) rm -f /var/log/data-$1;;
 *) [ -e /var/log/data-$1 ] && echo running || exit 3;; esac
@@ -86,6 +87,22 @@ def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> Non
         run(c, "node2", "config apply")
         assert (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"])
         until(lambda: not list_alarms(c, "node1"))
+
+
+@pytest.mark.slow
+def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> None:
+    with start_pair() as c:
+        edit(c, "node1", "old", f"node2 {SECOND}/24 {THIRD}/24 db::web\n")
+        run(c, "node1", "config apply")
+        run(c, "node1", f"group edit {SECOND} --policy 3:on_fail=ignore --resource-check 3 tcp={THIRD}:22")
+        for node in NODES:
+            edit(c, node, "old", f"node2 {SECOND}/24 db::web\n")
+        for node in NODES:
+            assert "edits-proposed" in run(c, node, "system reload")
+        until(lambda: all("alarm-config-invalid" in list_alarms(c, node) for node in NODES))
+        assert list_versions(c) == [3, 3]
+        run(c, "node1", "config apply --force")
+        assert list_versions(c) == [4, 4]
 
 
 @pytest.mark.slow

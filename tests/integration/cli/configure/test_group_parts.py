@@ -138,6 +138,11 @@ def test_address_is_changed_only_together_with_its_check(place: Path, check: str
     change(place, "group delete db")
 
 
+def test_address_is_not_removed_while_another_group_checks_it(place: Path) -> None:
+    change(place, f"group check dns --name web-up --tcp {WEB}:80")
+    assert hbctl(place, "group delete web")[1]["error"]["code"] == "change-checked-address"
+
+
 def test_group_and_its_checks_are_one_change(place: Path) -> None:
     checks = "--resource-check 2 'http=http://127.0.0.1/?a:b=c' --resource-check 2 fall=4 --check up link=lo"
     change(place, f"group add 192.168.100.110 named --name db --policy 2:stop_timeout=99 {checks} --all-fail stop")
