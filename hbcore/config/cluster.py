@@ -6,7 +6,6 @@ address conflicts. A configuration with errors is only available as a draft, whi
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
@@ -45,6 +44,7 @@ from hbcore.model.config import (
     StaleData,
     Timing,
 )
+from hbcore.model.heartbeat import compute_group_id
 from hbcore.model.timing import STANDARD
 from hbcore.redact import mask_secrets
 
@@ -516,7 +516,7 @@ def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -
     """Reject group names with the same CRC-32, which identifies a group in heartbeats (`hbcore.model.heartbeat`)."""
     name_by_digest: dict[int, str] = {}
     for group in groups:
-        digest = zlib.crc32(group.name.encode())
+        digest = compute_group_id(group.name)
         if name_by_digest.get(digest, group.name) != group.name:
             report.error(group.line, "group-hash-collision", group=group.name, other=name_by_digest[digest])
         name_by_digest.setdefault(digest, group.name)

@@ -185,6 +185,9 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
+    if group.phase is GroupPhase.FOUND and reconcile.may_duplicate_address(state, group, now_ns):
+        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.CONFIG_DIFFERS)  # so that another node can start it
+        return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
     if not allowed or not (
@@ -226,8 +229,8 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
-    is_allowed = can_start_resources(state, group, now_ns) and not eligibility.needs_newer_version(state, group)
-    if is_allowed and not group.lifecycle.busy and not has_had_other_owner:
+    must_wait = group.lifecycle.busy or reconcile.may_duplicate_address(state, group, now_ns)
+    if can_start_resources(state, group, now_ns) and not must_wait and not has_had_other_owner:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
@@ -247,9 +250,7 @@ def _may_stay_suspended(state: EngineState, group: Group, now_ns: int) -> bool:
     is_guarded = group.gated and not state.pulse.guard_error
     if not is_guarded or not state.is_enabled(group.name) or suspended_ns >= lease.grace_ns:
         return False
-    if eligibility.needs_newer_version(state, group):  # another node can serve sooner
-        return False
-    if can_start_resources(state, group, now_ns):  # only an operation in progress delays the resumption
+    if can_start_resources(state, group, now_ns):  # only an operation or a newer version delays the resumption
         return True
     awaited = [peer for peer in state.peers.values() if not peer.left and peer.silent_ns(now_ns) < lease.grace_ns]
     return bool(awaited) and not any(_may_await_release(state, group, peer, now_ns) for peer in awaited)

@@ -166,6 +166,20 @@ def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
     return not is_active or clearance.may_stop_obsolete(state, group, now_ns)
 
 
+def may_duplicate_address(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group lacks an address that a change may have given to another group (docs/decisions/0048, rule 12).
+
+    The other nodes do not wait for a silent node before they start such an address, unless its group is exclusive.
+    """
+    if group.exclusive or not group.lifecycle.lacks_address:
+        return False
+    if state.is_outdated(group) and clearance.has_newer_server_changed_others(state, group, now_ns):
+        return True
+    if group.lifecycle.has_obsolete:  # nothing starts before the definition has been switched
+        return False
+    return any(resource.address for resource in _list_leaving(group))
+
+
 def resume(state: EngineState, group: Group, now_ns: int) -> None:
     """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
     if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or _is_paused(state, group, now_ns):

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 import struct
+import zlib
 from enum import IntEnum, IntFlag, StrEnum
 
 from msgspec import Struct
@@ -35,6 +36,11 @@ MAX_BYTES = 1419  # fits in one Ethernet frame with room for the signature
 UNSAFE_CHARS = "\x00-\x1f\x7f-\x9f\xad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff\ufff9-\ufffb"
 NAME_PATTERN = rf"\A[^\s{UNSAFE_CHARS}]*\Z"
 _NAME_RE = re.compile(NAME_PATTERN)
+
+
+def compute_group_id(name: str) -> int:
+    """Return the number that identifies the named group in heartbeats."""
+    return zlib.crc32(name.encode())
 
 
 def is_valid_name(text: str) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
@@ -24,7 +23,7 @@ from hbcore.model.config import SECOND, CheckDef, GroupDef, Hook, Resource, Sour
 from hbcore.model.effects import GroupRecord, StoredGroup
 from hbcore.model.events import RUNNING_OUTCOMES, CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
 from hbcore.model.group_change import has_same_resources, list_resource_ids, must_replace_addresses
-from hbcore.model.heartbeat import GroupRunState, OwnershipState
+from hbcore.model.heartbeat import GroupRunState, OwnershipState, compute_group_id
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
 
@@ -109,7 +108,7 @@ class Group:
             definition,
             deadtime_ns,
             definition,
-            zlib.crc32(definition.name.encode()),
+            compute_group_id(definition.name),
             definition.digest(),
             log,
             GroupLifecycle(log, resources=[ResourceState(resource) for resource in definition.resources]),

@@ -302,7 +302,7 @@ class GroupLifecycle:
 
     @property
     def lacks_address(self) -> bool:
-        """True if starting the group would add an address."""
+        """True if one of the addresses is neither started nor deferred."""
         return any(entry.resource.address and not entry.is_started for entry in self._startable)
 
     @property

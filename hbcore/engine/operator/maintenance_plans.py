@@ -8,12 +8,7 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator.overrides import (
-    FROZEN_OVERRIDE,
-    NODE_MAINTENANCE_OVERRIDE,
-    MaintenanceOverride,
-    encode_maintenance,
-)
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE, encode_maintenance
 from hbcore.engine.policy import maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
@@ -81,9 +76,13 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         owner = _find_owner(state, group, now_ns)
         steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
-    for name, current in _select_unknown_groups(state, command).items():
-        steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off"))
-        overrides.append((FROZEN_OVERRIDE, name, encode_maintenance(current.owner, ending=True), 0))
+    for name in _select_unknown_groups(state, command):
+        if current := state.maintenance_of(name):
+            # A node that has the group removes the override once that is safe. Otherwise nobody would.
+            holders = maintenance.find_nodes_with_group(state, name, now_ns)
+            value = encode_maintenance(current.owner, ending=True) if holders else ""
+            steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off-unknown"))
+            overrides.append((FROZEN_OVERRIDE, name, value, 0))
     for node in _select_nodes(state, command):
         if state.is_in_maintenance(node):
             steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
@@ -133,15 +132,15 @@ def _select_groups(state: EngineState, command: Command) -> list[Group]:
     return [group for name, group in state.groups.items() if command.group in ("", name)]
 
 
-def _select_unknown_groups(state: EngineState, command: Command) -> dict[str, MaintenanceOverride]:
-    """Return the maintenances, by group, that a command for the whole cluster ends although this node lacks the group.
+def _select_unknown_groups(state: EngineState, command: Command) -> list[str]:
+    """Return the groups that have a maintenance override but are unknown here, if the command is for the whole cluster.
 
-    A node that has missed the removal of a group can begin such a maintenance.
+    A node that has missed the removal of a group can still put it in maintenance.
     """
     if command.verb is CommandVerb.UNDO or command.node or command.group:
-        return {}
-    names = (override.subject for override in state.overrides.all() if override.subject not in state.groups)
-    return {name: current for name in names if (current := state.maintenance_of(name)) and not current.ending}
+        return []
+    frozen = (override for override in state.overrides.all() if override.kind == FROZEN_OVERRIDE)
+    return [override.subject for override in frozen if override.subject not in state.groups]
 
 
 def _select_nodes(state: EngineState, command: Command) -> list[str]:

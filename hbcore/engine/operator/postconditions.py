@@ -106,7 +106,8 @@ def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Ite
     if removed := names - state.groups.keys():
         if plan.command.verb not in VERBS_THAT_END_A_REMOVAL:
             yield _unmet("command-superseded", final=True, subject=min(removed))
-        if plan.command.verb is not CommandVerb.MAINTENANCE_OFF:  # which may have other groups to wait for
+        # The end of a maintenance may concern other groups, and other nodes may still have the removed one.
+        if plan.command.verb is not CommandVerb.MAINTENANCE_OFF:
             return
     for check in (*COMMON_CHECKS, *POSTCONDITIONS[plan.command.verb]):
         yield from check(state, pending, now_ns)
@@ -346,6 +347,16 @@ def _check_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> I
             yield _unmet(code or "maintenance-adopting", final=final, group=group.name, nodes=", ".join(nodes))
 
 
+def _check_unknown_groups_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that the maintenance has also ended for the groups that this node lacks."""
+    for kind, name, _, _ in pending.plan.overrides:
+        if kind == FROZEN_OVERRIDE and name not in state.groups and state.maintenance_of(name) is not None:
+            nodes = maintenance.find_nodes_with_group(state, name, now_ns)
+            silent = [node for node in nodes if node not in state.live_peers(now_ns)]
+            code = maintenance.UNACCOUNTED if silent else maintenance.PROBING
+            yield _unmet(code, group=name, nodes=", ".join(silent or nodes))
+
+
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
     """True if the group is fully started on `node`.
 
@@ -467,6 +478,6 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
     CommandVerb.DRBD_PROMOTE: (_check_planned_locations,),
     CommandVerb.MAINTENANCE_ON: (_check_frozen,),
-    CommandVerb.MAINTENANCE_OFF: (_check_thawed,),
+    CommandVerb.MAINTENANCE_OFF: (_check_thawed, _check_unknown_groups_thawed),
     CommandVerb.UNDO: (_check_planned_locations, _check_restored),
 }

@@ -198,6 +198,13 @@ def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> li
     return [report for report in others if (report.group, report.digest) not in known]
 
 
+def has_newer_server_changed_others(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a live server has a newer version, in which another group is new or changed."""
+    servers = (state.peers[name] for name in state.live_peers(now_ns) if name in state.servers)
+    newer = (peer for peer in servers if peer.report.config_version.number > state.config.version.number)
+    return any(_list_unknown_groups(state, peer, group) for peer in newer)
+
+
 def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if a silent peer may answer for the group's new addresses.
 

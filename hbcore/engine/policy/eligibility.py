@@ -129,18 +129,6 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     return not has_kept_running and state.peer.state(now_ns) is PeerState.LOST
 
 
-def needs_newer_version(state: EngineState, group: Group) -> bool:
-    """True if the group is outdated here, and may not start or resume as it is (docs/decisions/0047, rule 4).
-
-    A group that still has running resources may complete its start, because the other nodes wait for this one. They do
-    not wait for a non-exclusive group's address once it is down: the newer version may have started it elsewhere.
-    """
-    lifecycle = group.lifecycle
-    if not state.is_outdated(group) or lifecycle.fully_running:
-        return False
-    return not lifecycle.is_managed or (lifecycle.lacks_address and not group.exclusive)
-
-
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
     """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
     yield from _maintenance_blockers(state, node, group, now_ns)
@@ -209,7 +197,7 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.TAKEOVER_DELAYED
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
-    if needs_newer_version(state, group):
+    if state.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
         yield Blocker.CONFIG_DIFFERS
     if state.uses_majority and _is_cut_off(state, group, now_ns):
         yield Blocker.CUT_OFF

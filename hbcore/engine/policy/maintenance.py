@@ -21,7 +21,7 @@ from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverrid
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
-from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.heartbeat import GroupRunState, compute_group_id
 
 ADOPTED = "maintenance"  # `Ownership.acquired_by` of an instance that was adopted at the end of maintenance
 SETTLED_PHASES = (GroupPhase.FOUND, GroupPhase.RUNNING)
@@ -152,6 +152,13 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
         ):
             probing.append(peer.name)
     return (PROBING, probing) if probing else (UNACCOUNTED, silent) if silent else ("", [])
+
+
+def find_nodes_with_group(state: EngineState, name: str, now_ns: int) -> list[str]:
+    """Return the peers that have a group which this node lacks, and the silent ones that are not confirmed off."""
+    live = state.live_peers(now_ns)
+    peers = (peer for peer in state.peers.values() if not _is_off(state, peer, now_ns))
+    return [peer.name for peer in peers if peer.name not in live or peer.group_report(compute_group_id(name))]
 
 
 def _update_frozen(

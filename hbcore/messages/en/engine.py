@@ -380,6 +380,7 @@ MESSAGES: dict[str, str] = {
     "mode-maintenance": "{node} accepts no groups until `hbctl maintenance off --node {node}`",
     "plan-maintenance-on": "left as it is: not started, stopped, restarted or moved",
     "plan-maintenance-off": "probed on every node, then adopted where it runs, or started if it runs nowhere",
+    "plan-maintenance-off-unknown": "leaves maintenance; this node's configuration does not have it",
     "plan-maintenance-unmanaged": "in maintenance: keeps running without hbcored",
     "plan-maintenance-no-takeover": "in maintenance: no other node takes over",
     "why-maintenance": "the group is in maintenance",

@@ -265,8 +265,18 @@ def move_alias_during_outage(base: ClusterConfig, services: str) -> Cluster:
     return cluster
 
 
+def interrupt_network(cluster: Cluster) -> None:
+    """Isolate all nodes until node1 has lost its address. The outage ends when the simulation continues."""
+    cluster.operations.clear()
+    for machine in cluster.world.machines:
+        cluster.isolate(machine)
+    cluster.run(2)
+    assert not cluster.answers(cluster.first, IPS["ip"])
+    cluster.world.network.interface_faults.clear()
+
+
 @pytest.mark.parametrize("services", ["", "web"])
-def test_outdated_group_does_not_resume_after_its_lease_expired(base: ClusterConfig, services: str) -> None:
+def test_outdated_group_does_not_resume_with_an_address_that_has_moved(base: ClusterConfig, services: str) -> None:
     cluster = move_alias_during_outage(base, services)
     assert "+" not in cluster.run(6)
     cluster.first.load_config(cluster.config)
@@ -275,20 +285,55 @@ def test_outdated_group_does_not_resume_after_its_lease_expired(base: ClusterCon
     assert not cluster.answers(cluster.first, IPS["alias"])
 
 
-def test_new_hbcored_adds_no_address_of_an_outdated_group(base: ClusterConfig) -> None:
+def test_outdated_group_resumes_without_a_restart_once_it_has_the_version(base: ClusterConfig) -> None:
+    cluster = move_alias_during_outage(base, "web")
+    cluster.run(1)
+    cluster.first.load_config(cluster.config)
+    assert cluster.run(4) == "+ip"
+
+
+def test_new_hbcored_stops_a_group_whose_address_may_have_moved(base: ClusterConfig) -> None:
     cluster = move_alias_during_outage(base, "web")
     cluster.first.kill_hbcored()
     cluster.first.start_hbcored()
-    assert cluster.run(10) == ""
+    assert "+" not in cluster.run(10)
     cluster.first.load_config(cluster.config)
-    assert cluster.run(4) == "+ip"
+    cluster.run(4)
+    assert cluster.answers(cluster.first, IPS["ip"])
+    assert cluster.hosts("web") == ["node1"]
 
 
-def test_outdated_group_resumes_without_a_restart_once_it_has_the_version(base: ClusterConfig) -> None:
-    cluster = move_alias_during_outage(base, "web")
+@pytest.mark.system
+def test_group_does_not_resume_with_a_moved_address_while_maintenance_delays_the_change() -> None:
+    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip alias web ! | ip2")
+    cluster.isolate(cluster.first)
+    cluster.commit("ip web ! | ip2 alias", without=cluster.first)
+    assert cluster.run(3.8).endswith("+alias@2")
+    assert cluster.second.run_command("maintenance-on", "", "ip") == ""
+    cluster.world.network.interface_faults.clear()
     cluster.run(0.5)
     cluster.first.load_config(cluster.config)
-    assert cluster.run(4) == "+ip"
+    assert "+alias" not in cluster.run(6).split()
+
+
+@pytest.mark.parametrize("after", ["ip web MailTo", "ip web fs"])
+def test_outdated_group_resumes_if_no_other_group_has_changed(base: ClusterConfig, after: str) -> None:
+    cluster = boot_cluster(base, "ip web")
+    cluster.commit(after, without=cluster.first)
+    cluster.run(3)
+    interrupt_network(cluster)
+    assert cluster.run(6) == "-ip +ip"
+
+
+def test_groups_resume_while_the_nodes_have_diverged(base: ClusterConfig) -> None:
+    cluster = boot_cluster(base, "ip web")
+    other = cluster.build("ip web MailTo | ip2 alias")
+    cluster.commit("ip web", without=cluster.second)
+    cluster.second.load_config(other)
+    cluster.run(3)
+    interrupt_network(cluster)
+    assert "-web" not in cluster.run(6)
+    assert cluster.answers(cluster.first, IPS["ip"])
 
 
 def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfig) -> None:
@@ -341,6 +386,13 @@ def list_nodes_in_maintenance(cluster: Cluster, group: str) -> list[str]:
     return [machine.name for machine in machines if machine.engine and machine.engine.state.maintenance_of(group)]
 
 
+def list_unmet(machine: SimMachine) -> list[str]:
+    """Return the codes of what the latest command on this node still waits for."""
+    assert machine.engine is not None
+    *_, command = machine.engine.pending_commands.values()
+    return [unmet.code for unmet in command.unmet]
+
+
 @pytest.mark.parametrize("index", [0, 2], ids=["server", "witness"])
 def test_any_node_ends_the_maintenance_of_a_group_that_no_server_has(index: int) -> None:
     cluster, witness = freeze_removed_group_on_witness()
@@ -356,6 +408,7 @@ def test_maintenance_of_a_removed_group_ends_once_its_lost_server_is_confirmed_o
     assert cluster.first.run_command("maintenance-off") == ""
     cluster.run(4)
     assert list_nodes_in_maintenance(cluster, "ip2") == ["node1", "node3"]
+    assert list_unmet(cluster.first) == ["maintenance-unaccounted"]
     assert cluster.first.run_command("fence", "node2") == ""
     cluster.run(4)
     assert list_nodes_in_maintenance(cluster, "ip2") == []
@@ -368,9 +421,17 @@ def test_end_of_maintenance_waits_for_the_groups_that_have_not_been_removed() ->
     cluster.second.kernel.services.add(("ip", "db"))
     assert cluster.first.run_command("maintenance-off") == ""
     cluster.run(4)
-    assert cluster.first.engine is not None
-    *_, command = cluster.first.engine.pending_commands.values()
-    assert [unmet.code for unmet in command.unmet] == ["maintenance-duplicate"]
+    assert "maintenance-duplicate" in list_unmet(cluster.first)
+
+
+def test_maintenance_of_a_group_that_no_node_has_can_be_ended() -> None:
+    cluster, witness = freeze_removed_group_on_witness()
+    witness.kill_hbcored()
+    witness.start_hbcored()
+    cluster.run(6)
+    assert cluster.first.run_command("maintenance-off") == ""
+    cluster.run(2)
+    assert list_nodes_in_maintenance(cluster, "ip2") == list_unmet(cluster.first) == []
 
 
 @pytest.mark.parametrize("address", ["ip", "ip2"])
