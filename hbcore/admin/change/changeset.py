@@ -476,8 +476,8 @@ def prepare(
             raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
-    if has_changes and policy is not EditPolicy.FORCE:
-        _require_checked_addresses(before, after)
+    if has_changes and policy is not EditPolicy.FORCE and (error := checked_addresses.find_error(store, before, after)):
+        raise ControlError.from_message(error)
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -600,11 +600,6 @@ def _require_no_lost_stop(draft: Changeset) -> None:
     for name, old_name in draft.renamed_groups.items():
         if old_name in held:
             raise ControlError("change-would-start", group=old_name, name=name)
-
-
-def _require_checked_addresses(before: FileContents, after: FileContents) -> None:
-    if error := checked_addresses.find_lost_address(parse_draft(before), parse_draft(after)):
-        raise ControlError.from_message(error)
 
 
 def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

@@ -295,13 +295,13 @@ def _inspect_edits(
         return None
     loaded = loaded_files.read(runtime_dir)
     draft = parse_draft(files)
-    committed = parse_draft({**files, **select_shared(head.files)})
-    edited_groups = list_edited_groups(committed.groups, draft.groups)
+    committed = {**files, **select_shared(head.files)}
+    edited_groups = list_edited_groups(parse_draft(committed).groups, draft.groups)
     error = _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
         draft=draft,
-        error=error or checked_addresses.find_lost_address(committed, draft),
+        error=error or checked_addresses.find_error(store, committed, files),
         is_loaded=compute_shared_digest(files) == loaded.digest or _is_autoreloaded(head, files),
         held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
     )

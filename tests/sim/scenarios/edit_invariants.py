@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, RunOperation
 from hbcore.sim.cluster.machine import SimMachine
@@ -51,9 +50,7 @@ class EditChecker(MajorityChecker):
             self._read_at_boot[node.machine.name] = (node, node.head, node.files)
 
     def on_restart_requested(self, engine: Engine, config: ClusterConfig) -> None:
-        # A suspended group may have no running resource, but it still has its owner and resumes (0048, rule 12).
-        groups = (group for group in engine.state.groups.values() if group.phase is not GroupPhase.SUSPENDED)
-        idle = (group.configured for group in groups if group.lifecycle.stopped)
+        idle = (group.configured for group in engine.state.groups.values() if group.lifecycle.stopped)
         changed = {group.name for group in idle if _is_changed(group, config)}
         self._superseded[engine] = (engine.state.config.version.number, changed)
 

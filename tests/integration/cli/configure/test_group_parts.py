@@ -143,6 +143,14 @@ def test_address_is_not_removed_while_another_group_checks_it(place: Path) -> No
     assert hbctl(place, "group delete web")[1]["error"]["code"] == "change-checked-address"
 
 
+def test_version_can_be_restored_whose_check_tests_a_later_address(place: Path) -> None:
+    change(place, "group check dns --name later --tcp 192.168.100.110:80")
+    change(place, "group add 192.168.100.110 named --name db")
+    code, result = hbctl(place, "config rollback 2 --yes")
+    assert (code, result["changed"]) == (0, True)
+    assert ["192.168.100.110" in text for text in read_files(place)] == [False, True]
+
+
 def test_group_and_its_checks_are_one_change(place: Path) -> None:
     checks = "--resource-check 2 'http=http://127.0.0.1/?a:b=c' --resource-check 2 fall=4 --check up link=lo"
     change(place, f"group add 192.168.100.110 named --name db --policy 2:stop_timeout=99 {checks} --all-fail stop")
