@@ -229,7 +229,7 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
-    must_wait = group.lifecycle.busy or reconcile.may_duplicate_address(state, group, now_ns)
+    must_wait = group.lifecycle.busy or reconcile.must_delay_resumption(state, group, now_ns)
     if can_start_resources(state, group, now_ns) and not must_wait and not has_had_other_owner:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0

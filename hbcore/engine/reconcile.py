@@ -173,11 +173,20 @@ def may_duplicate_address(state: EngineState, group: Group, now_ns: int) -> bool
     """
     if group.exclusive or not group.lifecycle.lacks_address:
         return False
-    if state.is_outdated(group) and clearance.has_newer_server_changed_others(state, group, now_ns):
+    if state.is_outdated(group) and clearance.is_other_group_changed(state, group, now_ns):
         return True
-    if group.lifecycle.has_obsolete:  # nothing starts before the definition has been switched
-        return False
-    return any(resource.address for resource in _list_leaving(group))
+    # A maintenance can delay a loaded change. Once a change has begun, nothing starts from the old definition.
+    return not group.lifecycle.has_obsolete and any(resource.address for resource in _list_leaving(group))
+
+
+def must_delay_resumption(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a suspended group has to wait for a change to be applied.
+
+    If none of its resources runs, a version that awaits a re-execution delays it as it would a start (0047, rule 4).
+    """
+    if group.lifecycle.stopped and group.unloaded_version > state.config.version.number:
+        return True
+    return may_duplicate_address(state, group, now_ns)
 
 
 def resume(state: EngineState, group: Group, now_ns: int) -> None:

@@ -78,9 +78,9 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
     for name in _select_unknown_groups(state, command):
         if current := state.maintenance_of(name):
-            # A node that has the group removes the override once that is safe. Otherwise nobody would.
-            holders = maintenance.find_nodes_with_group(state, name, now_ns)
-            value = encode_maintenance(current.owner, ending=True) if holders else ""
+            # A server that has the group removes the override once that is safe. Otherwise nobody might.
+            code, _ = maintenance.find_unknown_group_obstacle(state, name, now_ns)
+            value = encode_maintenance(current.owner, ending=True) if code else ""
             steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off-unknown"))
             overrides.append((FROZEN_OVERRIDE, name, value, 0))
     for node in _select_nodes(state, command):

@@ -103,12 +103,11 @@ def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Ite
         names.update(change.subject for change in plan.command.restore if change.kind not in undo.NODE_KINDS)
     if plan.command.group and plan.command.verb is not CommandVerb.INHERIT:
         names.add(plan.command.group)
-    if removed := names - state.groups.keys():
+    removed = names - state.groups.keys()
+    if removed and plan.command.verb is not CommandVerb.MAINTENANCE_OFF:  # its checks cover removed groups
         if plan.command.verb not in VERBS_THAT_END_A_REMOVAL:
             yield _unmet("command-superseded", final=True, subject=min(removed))
-        # The end of a maintenance may concern other groups, and other nodes may still have the removed one.
-        if plan.command.verb is not CommandVerb.MAINTENANCE_OFF:
-            return
+        return
     for check in (*COMMON_CHECKS, *POSTCONDITIONS[plan.command.verb]):
         yield from check(state, pending, now_ns)
 
@@ -351,10 +350,9 @@ def _check_unknown_groups_thawed(state: EngineState, pending: PendingCommand, no
     """Check that the maintenance has also ended for the groups that this node lacks."""
     for kind, name, _, _ in pending.plan.overrides:
         if kind == FROZEN_OVERRIDE and name not in state.groups and state.maintenance_of(name) is not None:
-            nodes = maintenance.find_nodes_with_group(state, name, now_ns)
-            silent = [node for node in nodes if node not in state.live_peers(now_ns)]
-            code = maintenance.UNACCOUNTED if silent else maintenance.PROBING
-            yield _unmet(code, group=name, nodes=", ".join(silent or nodes))
+            code, nodes = maintenance.find_unknown_group_obstacle(state, name, now_ns)
+            if code:
+                yield _unmet(code, group=name, nodes=", ".join(nodes))
 
 
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:

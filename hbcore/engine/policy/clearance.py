@@ -14,7 +14,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import get_kind, list_resource_keys, list_stops, subtract
-from hbcore.model.heartbeat import NOT_APPLIED, GroupReport, GroupRunState, NodeMode
+from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupReport, GroupRunState, NodeMode
 
 
 def note_newer_version(state: EngineState, peer: PeerView) -> None:
@@ -198,11 +198,15 @@ def _list_unknown_groups(state: EngineState, peer: PeerView, group: Group) -> li
     return [report for report in others if (report.group, report.digest) not in known]
 
 
-def has_newer_server_changed_others(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a live server has a newer version, in which another group is new or changed."""
-    servers = (state.peers[name] for name in state.live_peers(now_ns) if name in state.servers)
-    newer = (peer for peer in servers if peer.report.config_version.number > state.config.version.number)
-    return any(_list_unknown_groups(state, peer, group) for peer in newer)
+def is_other_group_changed(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a live peer has a newer version, which this node can accept, that adds or changes another group."""
+    for name in state.live_peers(now_ns):
+        peer = state.peers[name]
+        is_newer = peer.report.config_version.number > state.config.version.number
+        has_diverged = peer.report.alarm_flags & AlarmFlag.CONFIG_DIVERGED
+        if is_newer and not has_diverged and _list_unknown_groups(state, peer, group):
+            return True
+    return False
 
 
 def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

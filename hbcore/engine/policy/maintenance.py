@@ -154,11 +154,14 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
     return (PROBING, probing) if probing else (UNACCOUNTED, silent) if silent else ("", [])
 
 
-def find_nodes_with_group(state: EngineState, name: str, now_ns: int) -> list[str]:
-    """Return the peers that have a group which this node lacks, and the silent ones that are not confirmed off."""
-    live = state.live_peers(now_ns)
-    peers = (peer for peer in state.peers.values() if not _is_off(state, peer, now_ns))
-    return [peer.name for peer in peers if peer.name not in live or peer.group_report(compute_group_id(name))]
+def find_unknown_group_obstacle(state: EngineState, name: str, now_ns: int) -> tuple[str, list[str]]:
+    """Like `find_exit_obstacle`, for a group that this node lacks. Every server that may have it is an obstacle."""
+    servers = [peer for peer in state.peers.values() if peer.name in state.servers and not _is_off(state, peer, now_ns)]
+    if silent := [peer.name for peer in servers if peer.state(now_ns) not in REACHABLE_STATES]:
+        return UNACCOUNTED, silent
+    if holders := [peer.name for peer in servers if peer.group_report(compute_group_id(name)) is not None]:
+        return PROBING, holders
+    return "", []
 
 
 def _update_frozen(

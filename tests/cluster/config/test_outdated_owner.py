@@ -68,12 +68,6 @@ def run(c: Cluster, node: str, line: str) -> None:
     assert result.code == 0, result
 
 
-def interrupt_network(c: Cluster) -> None:
-    c.impair(loss_percent=100)
-    time.sleep(2.5)
-    c.heal()
-
-
 def test_address_that_moved_during_an_outage_is_not_duplicated() -> None:
     before = f"node1 {VIP}/24 {ALIAS}/24 nginx\nnode2 {SECOND}/24\n"
     with start_cluster(WITH_WITNESS, before, f"groups:\n  {VIP}: {{failover: manual}}\n") as c:
@@ -90,18 +84,23 @@ def test_address_that_moved_during_an_outage_is_not_duplicated() -> None:
         assert "group-stopped" not in event_codes(c, "node1")
 
 
-def test_group_resumes_after_an_outage_while_histories_have_diverged() -> None:
-    with start_cluster(PAIR, f"node1 {VIP}/24 nginx\n") as c:
+@pytest.mark.parametrize("aliases", [[ALIAS], ["192.168.100.103", ALIAS]], ids=["same-number", "higher-number"])
+def test_groups_resume_after_an_outage_while_histories_have_diverged(aliases: list[str]) -> None:
+    with start_cluster(PAIR, f"node1 {VIP}/24\n") as c:
         c.kill("node2", "pulse", "TERM")
         until(lambda: not c.pids("node2", "hbcore"))
-        apply(c, "node2", f"node1 {VIP}/24 nginx {ALIAS}/24\n")
-        apply(c, "node1", f"node1 {VIP}/24 nginx\nnode1 {SECOND}/24\n")
+        for alias in aliases:
+            apply(c, "node2", f"node1 {VIP}/24 {alias}/24\n")
+        apply(c, "node1", f"node1 {VIP}/24\nnode1 {SECOND}/24 nginx\n")
+        until(lambda: list_holders(c, SECOND) == ["node1"])
         start_hbcored(c, "node2")
         until(lambda: "alarm-config-diverged" in {alarm["code"] for alarm in c.status("node1")["alarms"]})
+        until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]))
+        c.impair(loss_percent=100)
+        until(lambda: not list_holders(c, SECOND))
+        c.heal()
+        until(lambda: list_holders(c, SECOND) == ["node1"], 15)
         c.wait_served(page=False)
-        interrupt_network(c)
-        time.sleep(2)
-        c.wait_served(page=False, timeout=20)
 
 
 def test_server_ends_the_maintenance_of_a_group_that_only_the_witness_has() -> None:

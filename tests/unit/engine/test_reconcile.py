@@ -285,6 +285,13 @@ def test_outdated_group_does_not_resume_with_an_address_that_has_moved(base: Clu
     assert not cluster.answers(cluster.first, IPS["alias"])
 
 
+@pytest.mark.system
+def test_witness_alone_tells_a_returning_node_that_an_address_may_have_moved() -> None:
+    cluster = move_alias_during_outage(replace(build_cluster(3, witnesses=1), timing=PROFILES["vm"]), "web")
+    cluster.isolate(cluster.second)
+    assert "+" not in cluster.run(1)
+
+
 def test_outdated_group_resumes_without_a_restart_once_it_has_the_version(base: ClusterConfig) -> None:
     cluster = move_alias_during_outage(base, "web")
     cluster.run(1)
