@@ -3,8 +3,8 @@
 The forecast builds the state that the engine would have once every live node has loaded the definitions, and compares
 its target placement with the present one. The real state is never changed.
 
-New groups are assumed to be able to run on every live node, their replicas to be current, and new health
-checks to pass.
+New groups are assumed to be able to run on every live node, their replicas to be current, and new health checks to
+pass. Heartbeats do not tell which check fails, so a group that keeps any of its checks also keeps their results.
 """
 
 from __future__ import annotations
@@ -197,7 +197,7 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
         state,
         config=replace(state.config, groups=proposed.groups, auto_failback=proposed.auto_failback),
         groups=groups,
-        peers={name: _assume_agreement(peer, groups) for name, peer in state.peers.items()},
+        peers={name: _assume_agreement(state, peer, groups) for name, peer in state.peers.items()},
         overrides=overrides,
         constraint_index=ConstraintIndex.from_groups(proposed.groups),
     )
@@ -210,20 +210,25 @@ def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) ->
         group.lifecycle.skip_probe()
         group.environment = GroupEnvironment(definition.name)
         return dataclasses.replace(group, checks=GroupChecks(), replicas=())
-    has_same_checks = strip_check_locations(definition).checks == group.definition.checks
-    checks = group.checks if has_same_checks else GroupChecks()
+    checks = group.checks if _keeps_a_check(state, definition) else GroupChecks()
     return dataclasses.replace(group, definition=definition, configured=definition, checks=checks)
 
 
-def _assume_agreement(peer: PeerView, groups: Mapping[str, Group]) -> PeerView:
+def _keeps_a_check(state: EngineState, definition: GroupDef) -> bool:
+    group = state.groups.get(definition.name)
+    checks = strip_check_locations(definition).checks
+    return group is not None and any(check in group.definition.checks for check in checks)
+
+
+def _assume_agreement(state: EngineState, peer: PeerView, groups: Mapping[str, Group]) -> PeerView:
     """Return a view of the peer in which it shares all definitions, and is ready for the new groups."""
-    reports = {
-        group.wire_id: replace(
-            peer.group_report(group.wire_id)
-            or GroupReport(group.wire_id, OwnershipState.NONE, 0, state=GroupRunState.STOPPED, ready=True),
-            digest=group.digest,
-        )
-        for group in groups.values()
-    }
+    reports = {}
+    for group in groups.values():
+        report = peer.group_report(group.wire_id)
+        if report is None:
+            report = GroupReport(group.wire_id, OwnershipState.NONE, 0, state=GroupRunState.STOPPED, ready=True)
+        if not _keeps_a_check(state, group.definition):
+            report = replace(report, unhealthy=False, unchecked=False)
+        reports[group.wire_id] = replace(report, digest=group.digest)
     # A new definition restarts the failback delay.
     return replace(peer, group_reports=reports, group_histories={wire_id: PeerGroupHistory() for wire_id in reports})

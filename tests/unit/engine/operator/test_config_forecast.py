@@ -156,3 +156,20 @@ def test_undo_is_refused_while_the_earlier_node_is_down(nodes: int, witnesses: i
     with pytest.raises(CommandRefusedError) as refusal:
         forecast_change(state, proposed, machine.now)
     assert refusal.value.code == "cannot-move" and refusal.value.code in REFUSAL_CODES
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+@pytest.mark.parametrize("after", [("good",), ("good", "other"), ("other",), ("good", "bad", "other"), ()], ids=str)
+def test_editing_checks_that_fail_everywhere_moves_nothing(nodes: int, after: tuple[str, ...]) -> None:
+    checks = {name: CheckDef(name, CheckKind.TCP, "127.0.0.1:80") for name in ("good", "bad", "other")}
+    config = build_cluster(nodes)
+    group = replace(make_group("a", config.resource_nodes), checks=(checks["good"], checks["bad"]))
+
+    def fail_check(sim: MajoritySim) -> None:
+        for machine in sim.world.machines:
+            machine.failing_checks = {"bad"}
+
+    sim = MajoritySim(replace(config, groups=(group,)), fail_check)
+    assert sim.owners("a") == ["node1"]
+    edited = replace(group, checks=tuple(checks[name] for name in after))
+    assert forecast(sim, ProposedGroups((edited,), True)) == []
