@@ -187,6 +187,7 @@ class GroupLifecycle:
         for entry in self.resources:
             entry.state = ResourcePhase.STOPPED
             entry.record = None
+            entry.is_unprobed = False
             entry.op = 0
             entry.next_monitor_ns = NEVER
 

@@ -178,6 +178,23 @@ def test_two_groups_exchange_resources(base: ClusterConfig) -> None:
     assert sorted(cluster.run(4).split()) == ["+db", "+fs@2", "-db@2", "-fs"]
 
 
+def test_group_that_is_removed_before_its_first_probe_is_forgotten(base: ClusterConfig) -> None:
+    cluster = boot_cluster(base, "ip db")
+    cluster.first.agents["ip", "db"] = AgentBehavior(stop_ns=SECOND)
+    cluster.commit("ip2 db", without=cluster.second)
+    cluster.run(1)
+    assert cluster.second.engine is not None
+    cluster.second.engine.load_config(cluster.config, cluster.second.now)  # it fetches both versions at once
+    cluster.commit("ip db", without=cluster.first)
+    cluster.run(0.1)
+    cluster.first.load_config(cluster.config)
+    cluster.run(6)
+    assert len(cluster.hosts("db")) == 1
+    for machine in cluster.world.machines:
+        assert machine.engine is not None
+        assert list(machine.engine.state.groups) == ["ip"]
+
+
 def test_policy_applies_without_a_restart(base: ClusterConfig) -> None:
     cluster = boot_cluster(base, "ip db")
     cluster.commit("ip db", policy=replace(POLICY, monitor_ns=0))
