@@ -97,7 +97,7 @@ class Group:
     needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
     added_keys: tuple[int, ...] = ()  # keys of the uncleared addresses that were not exclusive before they were added
     definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
-    superseded_by: int = 0  # the number of the newest known version, if that changes the group
+    superseded_by: int = 0  # the number of a newer version that changes the group; 0 if none is known
     unloaded_version: int = 0  # the number of a version that changes the group, and that this node has yet to load
 
     @classmethod

@@ -22,12 +22,21 @@ def note_newer_version(state: EngineState, peer: PeerView) -> None:
     number = peer.report.config_version.number
     if number <= state.config.version.number:
         return
-    has_other_config = peer.report.config_digest != state.config_sync.digest
     for group in state.groups.values():
-        if number >= group.superseded_by:
+        if number < group.superseded_by:
+            continue
+        if _has_newer_definition(state, peer, group):
+            group.superseded_by = number
+        # Two peers that disagree must not switch the result with every heartbeat.
+        elif not any(_has_newer_definition(state, other, group) for other in state.peers.values()):
             # The peer may have diverged, so its version does not replace one that this node has committed.
-            differs = has_other_config and definition_differs(peer, group)
-            group.superseded_by = number if differs else group.unloaded_version
+            group.superseded_by = group.unloaded_version
+
+
+def _has_newer_definition(state: EngineState, peer: PeerView, group: Group) -> bool:
+    report = peer.report
+    is_newer = report.config_version.number > state.config.version.number
+    return is_newer and report.config_digest != state.config_sync.digest and definition_differs(peer, group)
 
 
 def note_unloaded_version(state: EngineState, number: int, changed: Sequence[str]) -> None:

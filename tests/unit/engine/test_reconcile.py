@@ -271,6 +271,18 @@ def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> 
     assert cluster.run(45) == "+ip"
 
 
+def test_group_stays_outdated_while_only_one_of_two_newer_versions_changes_it() -> None:
+    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip web")
+    cluster.commit("ip web MailTo", without=cluster.first)
+    cluster.second.load_config(cluster.build("ip web | ip2"))
+    cluster.run(1)
+    assert cluster.first.engine is not None
+    state = cluster.first.engine.state
+    for _ in range(50):
+        cluster.run(0.01)
+        assert state.is_outdated(state.groups["ip"])
+
+
 def move_alias_during_outage(base: ClusterConfig, services: str) -> Cluster:
     """Return a cluster in which node1's lease has expired, and node2 has started an address of its group."""
     cluster = boot_cluster(base, f"ip alias {services} !")
