@@ -542,6 +542,7 @@ class GroupLifecycle:
             entry.is_settling = False
             entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
         self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
+        self.seeks_stray_copies = False
         self.enter_phase(GroupPhase.MAINTENANCE, now_ns)
 
     def forget_states(self) -> None:

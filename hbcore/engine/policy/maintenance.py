@@ -97,6 +97,9 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
     """
     if group.phase is GroupPhase.IDLE:
         return group.lifecycle.stopped
+    if group.phase is GroupPhase.PROBING:  # otherwise a failed probe would be followed by a stop
+        is_over = group.lifecycle.fully_probed or state.membership.leaving
+        return is_over and not group.lifecycle.busy and not (group.lifecycle.is_managed or group.lifecycle.is_stray)
     return (
         group.phase in SETTLED_PHASES
         and not (override.ending and group.is_owner)
