@@ -317,7 +317,7 @@ def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int
         if event.kind == "announce" and group.holds_lease:
             if state.config.trusts_arp and event.mac not in state.peer_macs:
                 group.record_conflict(now_ns, event.mac)
-        elif group.is_owner and _is_probe_by_lost_peer(state, event):
+        elif (group.is_owner or group.phase is GroupPhase.FOUND) and _is_probe_by_lost_peer(state, event):
             group.address_probe.record_peer_probe(event.at_ns)
         elif group.phase is not GroupPhase.CLAIMING:
             continue

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.scenarios import lifecycle_scenario
+from tests.sim.scenarios import lasting_fault_scenario, lifecycle_scenario
 
 
 @pytest.mark.system
@@ -38,3 +38,12 @@ def test_standby_that_is_blocked_by_a_failed_probe_can_be_cleared_in_maintenance
 @pytest.mark.parametrize("seed", [119, 376])
 def test_cluster_converges_after_a_snapshot_has_erased_an_edit(seed: int) -> None:
     assert lifecycle_scenario.run_seed(seed).violations == []
+
+
+def test_failed_probe_causes_no_stop_in_maintenance() -> None:
+    assert lifecycle_scenario.run_seed(5612).violations == []
+
+
+@pytest.mark.system
+def test_node_that_sends_only_arp_gives_way_after_a_restart_of_hbcored() -> None:
+    assert lasting_fault_scenario.run_seed(654).violations == []

@@ -21,6 +21,7 @@ CONFLICT_NS = 3 * SECOND  # a foreign host must answer for this long to confirm 
 CONFLICT_ROUNDS = 3  # and in this many consecutive rounds
 FRESH_ROUNDS = 3  # a result stays valid for this many round intervals
 PEER_PROBE_GAP_NS = VETO_INTERVAL_NS // 2  # the longest gap in a series of probes at the full rate
+VETOED_PROBE_GAP_NS = 3 * VETO_INTERVAL_NS // 2  # the same for a peer whose takeover is vetoed
 ROUND_TIMEOUT_NS = 2 * SECOND  # a round without a result is abandoned after this time
 
 
@@ -52,6 +53,7 @@ class AddressProbe(Struct):
     peer_silent_since_ns: int = 0  # start of the series of rounds in which the peer answered for no address at all
     ping_target_seen_ns: int = 0  # start of the last round in which the ping target answered
     peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
+    peer_waiting_since_ns: int = 0  # the same, for a series that may be as slow as under a veto
     peer_probed_ns: int = 0  # when the last of these probes arrived
     neighbour_seen_ns: int = 0  # start of the last round in which any neighbor answered
     neighbour_since_ns: int = 0  # start of the latest series of such rounds
@@ -218,12 +220,19 @@ class AddressProbe(Struct):
         """Record that the peer has probed one of the addresses."""
         if not self.peer_probing_for_ns(at_ns) and at_ns != self.peer_probed_ns:
             self.peer_probing_since_ns = at_ns
+        if at_ns - self.peer_probed_ns > VETOED_PROBE_GAP_NS:
+            self.peer_waiting_since_ns = at_ns
         self.peer_probed_ns = at_ns
 
     def peer_probing_for_ns(self, now_ns: int) -> int:
         """Return how long the peer has been probing at the full rate, as it does when it is ready to take over."""
         is_probing = self.peer_probed_ns and now_ns - self.peer_probed_ns <= PEER_PROBE_GAP_NS
         return now_ns - self.peer_probing_since_ns if is_probing else 0
+
+    def peer_waiting_for_ns(self, now_ns: int) -> int:
+        """Like `peer_probing_for_ns`, but also for a peer that has slowed down because this host answers."""
+        is_waiting = self.peer_waiting_since_ns and now_ns - self.peer_probed_ns <= VETOED_PROBE_GAP_NS
+        return self.peer_probed_ns - self.peer_waiting_since_ns if is_waiting else 0
 
     def has_steady_neighbour(self, now_ns: int) -> bool:
         """True if neighbors have been answering for a deadtime, so that the last round ran on a working network."""

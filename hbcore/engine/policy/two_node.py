@@ -255,6 +255,8 @@ def _decide_as_non_owner(
         and not ownership_transfer.outranks_stray_peer(state, group, inputs)
     ):
         return Yield(state.peer.name)
+    if _is_obstructing_peer(state, group, inputs, now_ns):
+        return Lose(OwnershipLoss.ONE_WAY_CLAIM)
     if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
@@ -263,6 +265,22 @@ def _decide_as_non_owner(
     elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs):
         group.ownership.confirm(group.ownership.epoch, "found")
     return Wait()
+
+
+def _is_obstructing_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
+    """True if a non-exclusive group that was found running cannot be claimed here, but prevents the peer's takeover.
+
+    This is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it. The peer's
+    probes are the evidence instead: it stops sending them within two deadtimes if it has no connectivity either.
+    """
+    return (
+        group.phase is GroupPhase.FOUND
+        and not group.exclusive
+        and not group.definition.takeover_delay_ns
+        and inputs.peer is PeerState.LOST
+        and inputs.connectivity is Connectivity.FAILED
+        and group.address_probe.peer_waiting_for_ns(now_ns) >= max(state.lease.grace_ns, 3 * state.lease.deadtime_ns)
+    )
 
 
 def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
