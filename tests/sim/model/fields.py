@@ -337,6 +337,7 @@ FIELDS: dict[type, FieldSpec] = {
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,
             "peer_probing_since_ns": int,
+            "peer_waiting_since_ns": int,
             "peer_probed_ns": int,
             "ping_ips": tuple,
         },
