@@ -230,7 +230,7 @@ class AddressProbe(Struct):
         return now_ns - self.peer_probing_since_ns if is_probing else 0
 
     def peer_waiting_for_ns(self, now_ns: int) -> int:
-        """Like `peer_probing_for_ns`, but also for a peer that has slowed down because this host answers."""
+        """Return the time from the first to the last of the peer's ongoing probes, even at the rate of a veto."""
         is_waiting = self.peer_waiting_since_ns and now_ns - self.peer_probed_ns <= VETOED_PROBE_GAP_NS
         return self.peer_probed_ns - self.peer_waiting_since_ns if is_waiting else 0
 

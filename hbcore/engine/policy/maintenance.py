@@ -97,7 +97,8 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
     """
     if group.phase is GroupPhase.IDLE:
         return group.lifecycle.stopped
-    if group.phase is GroupPhase.PROBING:  # otherwise a failed probe would be followed by a stop
+    if group.phase is GroupPhase.PROBING:
+        # The controller stops a resource whose probe has failed, and a shutdown makes an unfinished probe fail.
         is_over = group.lifecycle.fully_probed or state.membership.leaving
         return is_over and not group.lifecycle.busy and not (group.lifecycle.is_managed or group.lifecycle.is_stray)
     return (

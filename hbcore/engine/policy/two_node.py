@@ -271,7 +271,7 @@ def _is_obstructing_peer(state: EngineState, group: Group, inputs: DecisionInput
     """True if a non-exclusive group that was found running cannot be claimed here, but prevents the peer's takeover.
 
     This is `_is_mute` after a restart of hbcored, which trusts no heartbeat until the peer has answered it. The peer's
-    probes are the evidence instead: it stops sending them within two deadtimes if it has no connectivity either.
+    probes are the evidence instead: a standby stops sending them within two deadtimes if it has no connectivity.
     """
     return (
         group.phase is GroupPhase.FOUND
