@@ -78,7 +78,7 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
     for name in _select_unknown_groups(state, command):
         if current := state.maintenance_of(name):
-            # A server that has the group removes the override once that is safe. Otherwise nobody might.
+            # Only a node that has the group completes the exit, so without such a server the override is removed here.
             code, _ = maintenance.find_unknown_group_obstacle(state, name, now_ns)
             value = encode_maintenance(current.owner, ending=True) if code else ""
             steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off-unknown"))

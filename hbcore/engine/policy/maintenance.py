@@ -159,7 +159,10 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
 
 
 def find_unknown_group_obstacle(state: EngineState, name: str, now_ns: int) -> tuple[str, list[str]]:
-    """Like `find_exit_obstacle`, for a group that this node lacks. Every server that may have it is an obstacle."""
+    """Return the code of what keeps a locally unknown group in maintenance and the servers concerned, or ("", []).
+
+    These are the silent servers that are not confirmed off, or else those that still report the group.
+    """
     servers = [peer for peer in state.peers.values() if peer.name in state.servers and not _is_off(state, peer, now_ns)]
     if silent := [peer.name for peer in servers if peer.state(now_ns) not in REACHABLE_STATES]:
         return UNACCOUNTED, silent
