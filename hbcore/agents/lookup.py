@@ -35,8 +35,12 @@ SYSV_UNIT_DIR = "/run/systemd/generator.late"  # see systemd-sysv-generator(8)
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
     for path in (
+        "/run/systemd/generator.early",
         "/etc/systemd/system",
+        "/etc/systemd/system.attached",
         "/run/systemd/system",
+        "/run/systemd/system.attached",
+        "/run/systemd/generator",
         "/lib/systemd/system",
         "/usr/lib/systemd/system",
         "/usr/local/lib/systemd/system",
@@ -251,9 +255,15 @@ def find_init_script(unit: str) -> ResolvedAgent | None:
 
 
 def map_units(groups: Iterable[GroupDef], paths: AgentPaths) -> dict[Resource, str]:
-    """Return the result of `find_unit_name` for each resource that has one."""
-    resources = (resource for group in groups for resource in group.resources if resource.address is None)
-    return {resource: name for resource in resources if (name := find_unit_name(find_agent(resource, paths)))}
+    """Return the unit of each resource that has one. The resource may be disabled, and the unit need not exist."""
+    units = {}
+    for group in groups:
+        for resource in (*group.resources, *group.disabled):
+            if resource.agent == "systemd":
+                units[resource] = resource.kind
+            elif resource.may_be_script and (name := find_unit_name(find_agent(resource, paths))):
+                units[resource] = name
+    return units
 
 
 def list_similar_units(resource: Resource) -> list[str]:

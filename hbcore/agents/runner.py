@@ -46,6 +46,7 @@ MessageFormatter = Callable[..., str]
 
 PID_DIR_NAME = "scripts"
 SCRATCH_DIR_NAME = "rsctmp"
+NO_UNIT_FILE = Path(os.devnull)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
@@ -121,6 +122,7 @@ class ResourceRunner:
         run_source_address: Callable[[Resource, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
+        prepare_unit_start: Callable[[], Awaitable[None]] | None = None,
         has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
@@ -139,9 +141,11 @@ class ResourceRunner:
             run_source_address: Likewise for IPsrcaddr, given the resource.
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
+            prepare_unit_start: Is awaited before the start of a unit or an init script.
             has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
         self._has_systemd = has_systemd
+        self._prepare_unit_start = prepare_unit_start
         self._run_director = run_director
         self._find_full_disks = find_full_disks
         self.run_drbd = run_drbd
@@ -215,12 +219,14 @@ class ResourceRunner:
         if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
             stale_status.kill()
         async with self._locks.setdefault(resource.service_id, asyncio.Lock()):
+            agent = await self._find_agent(resource, timeout_ns / 1e9)
+            if operation == "start" and self._prepare_unit_start and find_unit_name(agent):
+                await self._prepare_unit_start()
             if not_after_ns and self._now_ns() > not_after_ns:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
                 if operation == "start":
                     self._confirmed_services.discard(resource.service_id)
-                agent = find_agent(resource, self._paths)
                 result, script_result = await self._run_agent(agent, request)
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
                     result, script_result = failure
@@ -335,6 +341,14 @@ class ResourceRunner:
                 ):
                     os.truncate(entry.path, 0)
 
+    async def _find_agent(self, resource: Resource, timeout_s: float) -> ResolvedAgent | MissingAgent:
+        """Like `find_agent`, but ask systemd about a unit without a file. A generated one has none during a reload."""
+        agent = find_agent(resource, self._paths)
+        lacks_unit_file = isinstance(agent, MissingAgent) and resource.agent == "systemd"
+        if lacks_unit_file and self._has_systemd and await self._get_systemd().is_loaded(resource.kind, timeout_s):
+            return ResolvedAgent(AgentClass.SYSTEMD, NO_UNIT_FILE, name=resource.kind)
+        return agent
+
     async def _run_agent(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
     ) -> tuple[OperationResult, ScriptResult | None]:
@@ -362,7 +376,7 @@ class ResourceRunner:
                 return (error_outcome, "resource-without-script", {"kind": resource.kind, "path": "-"}), None
             return await self.run_drbd(resource.drbd_resource, operation, timeout_s), None
         if agent.kind is AgentClass.SYSTEMD:
-            if agent.path.resolve().name == agent.path.name:
+            if agent.path != NO_UNIT_FILE and agent.path.resolve().name == agent.path.name:
                 self._primary_units.add(agent.name)
             systemd = self._get_systemd()
             return await systemd.run(agent.name, operation, timeout_s, is_exclusive=request.is_exclusive), None

@@ -118,6 +118,13 @@ class SystemdDriver:
             return exit_status.classify_unit_state(active_state) is OperationOutcome.RUNNING
         return False
 
+    async def is_loaded(self, unit: str, timeout_s: float) -> bool:
+        """True if systemd says that the unit exists and is usable. During a reload, it answers only afterward."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                return bool(await self._read_property(unit, "LoadState") == "loaded")
+        return False
+
     async def is_empty(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit has no processes."""
         with contextlib.suppress(DBusError, OSError, EOFError):

@@ -132,6 +132,7 @@ COMMANDS = {
     "system install service": "install.service:install_service",
     "system install compat": "install.service:install_compat",
     "system install monitoring": "install.service:install_monitoring",
+    "system remove-gates": "install.service:remove_gates",
     "system firewall": "install.service:firewall",
     "system reload": "operate.service:reload",
     "help": "about:show_help",

@@ -42,6 +42,7 @@ from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
 from hbcore.daemon.drivers.scsi_fencing import ScsiKeyMonitor
+from hbcore.daemon.drivers.unit_gates import UnitGateDriver
 from hbcore.daemon.executor import EffectExecutor
 from hbcore.daemon.hot_restart import HandoverCoordinator
 from hbcore.daemon.monitors import installation
@@ -52,7 +53,6 @@ from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import watch_disks
-from hbcore.daemon.monitors.units import watch_units
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -180,6 +180,7 @@ class DaemonLoop:
         self._secret_resolver = SecretResolver(Path(hello.config_dir), self._runtime / "secrets")
         self._output_dir = self._runtime / "output"
         self._output_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._unit_gates = UnitGateDriver(self._engine.state, search_paths, self._runtime)
         self._runner = ResourceRunner(
             node=hello.node,
             paths=search_paths,
@@ -193,6 +194,7 @@ class DaemonLoop:
             run_source_address=source_routes.run_operation,
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
+            prepare_unit_start=self._unit_gates.prepare_start,
             has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(
@@ -380,7 +382,6 @@ class DaemonLoop:
 
     def _restart_config_monitors(self) -> None:
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
-        self._tasks.restart("units", self._watch_units())
         self._tasks.restart("disks", self._watch_disks())
 
     def _name_groups(self) -> None:
@@ -407,6 +408,7 @@ class DaemonLoop:
         definitions = [definition for group in state.groups.values() for definition in group.definitions]
         self._network.set_definitions(definitions)
         self._directors.set_definitions(definitions)
+        self._unit_gates.set_definitions(definitions)
         self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
         resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
         self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
@@ -474,6 +476,7 @@ class DaemonLoop:
             self._load_past_events(),
             self._run_housekeeping(),
             self._release_unused_units(),
+            self._unit_gates.run(),
             self._diagnose_links(),
             self._network.resetter.watch(),
             self._disk.watch(),
@@ -601,13 +604,6 @@ class DaemonLoop:
         async for missing in watch_disks(self._engine.state.config.groups, self._hello.node):
             self._inputs.missing_disks = missing
         self._inputs.missing_disks = ()
-
-    async def _watch_units(self) -> None:
-        state = self._engine.state
-        if not state.is_witness:
-            async for warnings in watch_units(state.config.groups, build_agent_paths(Path(self._hello.config_dir))):
-                self._inputs.unit_warnings = warnings
-        self._inputs.unit_warnings = []
 
     def _is_communicating(self) -> bool:
         """True once a peer's heartbeat has arrived or initdead has passed, as in the legacy heartbeat daemon."""
@@ -753,6 +749,7 @@ class DaemonLoop:
     def _execute(self, effects: list[Effect]) -> None:
         self._boost.observe(self._engine.state, clock.now_ns())
         self._follow_definitions()
+        self._unit_gates.sync_permits()
         dispatch_effects(self._inputs.uptimes.filter_effects(effects, self._engine.state.groups), self._executor)
         if self._checks:
             self._checks.sync()
@@ -821,6 +818,7 @@ class DaemonLoop:
         self._inputs.checks = self._checks.list_statuses() if self._checks else []
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
+        self._inputs.unit_warnings = self._unit_gates.warnings
         self._inputs.is_migrating = bool(self._migration.step)
         self._inputs.scsi_key_error = self._scsi_key.error
         self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""

@@ -1,4 +1,4 @@
-"""Ask systemd about units: whether they run, and what could start them.
+"""Ask systemd about units: whether they run, and whether they start at boot.
 
 The properties come from `systemctl show`, which needs no system bus for root (org.freedesktop.systemd1(5)). Every query
 raises OSError if systemd does not answer. A host without systemd has no units.
@@ -11,7 +11,7 @@ import re
 import shlex
 import subprocess
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from msgspec import Struct
@@ -21,22 +21,8 @@ from hbcore.host.procfs import ROOT
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
 _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
-_DEPENDENTS = ("WantedBy", "RequiredBy", "BoundBy", "UpheldBy")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
-_PROPERTIES = (
-    *_STATES,
-    *_START_COMMANDS,
-    *_REQUIREMENTS,
-    *_DEPENDENTS,
-    "ExecStop",
-    "Wants",
-    "Upholds",
-    "ConsistsOf",
-    "TriggeredBy",
-)
-# These pull in whatever is enabled or listed in fstab, and most units depend on one of them (bootup(7)).
-_BOOT_STAGES = ("local-fs", "sysinit", "basic", "network", "network-online", "remote-fs", "multi-user", "graphical")
-_BOOT_TARGETS = frozenset(f"{stage}.target" for stage in _BOOT_STAGES)
+_PROPERTIES = (*_STATES, *_START_COMMANDS, *_REQUIREMENTS, "ExecStop", "Wants", "WantedBy", "ConsistsOf", "DropInPaths")
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
 
@@ -52,10 +38,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         is_enabled: It starts at boot, and `systemctl disable` prevents that.
         is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
         instances: For a wrapper, those services.
-        requirements: The units whose stop would stop it too.
-        dependencies: The units that it pulls in when it starts.
-        dependents: The loaded units that pull it in when they start.
-        triggers: The loaded sockets, timers and path units that activate it.
+        drop_ins: The paths of its loaded drop-ins, in the order in which they apply.
     """
 
     name: str
@@ -66,24 +49,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     is_enabled: bool
     is_wrapper: bool
     instances: tuple[str, ...]
-    requirements: tuple[str, ...]
-    dependencies: tuple[str, ...]
-    dependents: tuple[str, ...]
-    triggers: tuple[str, ...]
-
-
-class UnitActivation(Struct, frozen=True):
-    """A unit, and the other units through which systemd could start it unasked.
-
-    Attributes:
-        unit: The unit.
-        triggers: Its triggers that are active or enabled.
-        dependents: The enabled services that pull it in at boot, as postgresql.service does with its instances.
-    """
-
-    unit: SystemdUnit
-    triggers: tuple[SystemdUnit, ...]
-    dependents: tuple[SystemdUnit, ...]
+    drop_ins: tuple[str, ...]
 
 
 def has_systemd(root: Path = ROOT) -> bool:
@@ -111,35 +77,9 @@ def query_units(names: Iterable[str]) -> dict[str, SystemdUnit]:
     return {name: unit for name, block in zip(requested, blocks, strict=True) if (unit := parse_unit(block))}
 
 
-def query_activations(names: Collection[str]) -> dict[str, UnitActivation]:
-    """Return what could start each of the units that the cluster manages. They may start each other."""
-    units = query_units(names)
-    related = {name for unit in units.values() for name in (*unit.triggers, *_select_services(unit.dependents))}
-    others = query_units(sorted(related - {unit.name for unit in units.values()})).values()
-    return {
-        name: UnitActivation(
-            unit,
-            tuple(other for other in others if other.name in unit.triggers and (other.is_active or other.is_enabled)),
-            tuple(other for other in others if other.name in _select_services(unit.dependents) and other.is_enabled),
-        )
-        for name, unit in units.items()
-    }
-
-
-def query_dependencies(names: Collection[str]) -> dict[str, SystemdUnit]:
-    """Like `query_units`, but add the services and targets that the units pull in, directly or not.
-
-    The targets of the boot sequence are left out, because a service is still enabled when its group is added.
-    """
-    units: dict[str, SystemdUnit] = {}
-    requested: set[str] = set()
-    pending = set(names)
-    while pending:
-        units |= query_units(sorted(pending))
-        requested |= pending
-        pulled_in = {name for unit in units.values() for name in unit.dependencies}
-        pending = {name for name in pulled_in if name.endswith((".service", ".target"))} - _BOOT_TARGETS - requested
-    return units
+def reload_systemd() -> None:
+    """Make systemd read the unit files again, and wait until it has."""
+    _run_systemctl("daemon-reload")
 
 
 def list_loaded_instances() -> list[str]:
@@ -172,7 +112,6 @@ def parse_unit(text: str) -> SystemdUnit | None:
     name, load_state, active_state, file_state, description = ("".join(properties[key]) for key in _STATES)
     if load_state == "not-found":
         return None
-    dependents = list_names(*_DEPENDENTS)
     is_init_script = file_state == "generated" and name.endswith(".service")  # systemd-sysv-generator(8)
     is_wrapper = load_state == "loaded" and _runs_nothing(name, properties)
     return SystemdUnit(
@@ -181,13 +120,10 @@ def parse_unit(text: str) -> SystemdUnit | None:
         load_state=load_state,
         is_active=active_state not in ("inactive", "failed"),
         is_pending=active_state in ("activating", "deactivating"),
-        is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in dependents),
+        is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in list_names("WantedBy")),
         is_wrapper=is_wrapper,
         instances=tuple(_select_services(list_names("Wants", *_REQUIREMENTS))) if is_wrapper else (),
-        requirements=list_names(*_REQUIREMENTS),
-        dependencies=list_names("Wants", "Upholds", *_REQUIREMENTS),
-        dependents=dependents,
-        triggers=list_names("TriggeredBy"),
+        drop_ins=tuple(shlex.split("".join(properties["DropInPaths"]))),
     )
 
 

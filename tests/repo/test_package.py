@@ -37,6 +37,7 @@ def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
     assert {parse_command_line(command.split()) for command in commands} == {
         "cluster stop",
         "system reload",
+        "system remove-gates",
         "system install compat",
     }
 

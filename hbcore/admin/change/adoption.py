@@ -9,7 +9,7 @@ the preview has warned about the others.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -97,9 +97,7 @@ def plan_adoption(
 def describe_steps(request: AdoptServices) -> list[Message]:
     """Return the steps of a request, in the order of their execution."""
     return [
-        *(make_message("adopt-enable", unit=unit) for unit in request.enable),
         *(make_message("adopt-disable", unit=unit) for unit in request.disable),
-        *(make_message("adopt-stop", name=unit) for unit in request.stop_triggers),
         *(make_message("adopt-stop", name=ref.name) for ref in request.stop),
     ]
 
@@ -108,7 +106,7 @@ def describe_undo(request: AdoptServices, node: str) -> Iterator[Message]:
     """Yield the instructions for reverting a request by hand."""
     if request.disable:
         yield make_message("adopt-undo-disable", node=node, units=" ".join(request.disable))
-    if stopped := [*request.stop_triggers, *(ref.name for ref in reversed(request.stop))]:
+    if stopped := [ref.name for ref in reversed(request.stop)]:
         yield make_message("adopt-undo-stop", node=node, names=", ".join(stopped))
 
 
@@ -206,18 +204,8 @@ class _AdoptionPlanner:
     def _build_request(self, node: str) -> AdoptServices:
         copies = [copy for copy in self._copies[node] if not self._resources[copy.resource].policy.per_node]
         stop = [copy.resource for copy in reversed(copies) if self._must_stop(copy.resource, node)]
-        kept = [copy for copy in copies if copy.state != "stopped" and copy.resource not in stop]
-        triggers = _merge(copy.active_triggers for copy in copies if copy.resource.group in self._placement.owners)
-        if node in self._placement.frozen_nodes:
-            triggers = []
-        needed = _merge(copy.required_triggers for copy in kept)
-        return AdoptServices(
-            files=self._inspection.files,
-            enable=_merge(copy.siblings for copy in copies),
-            disable=_merge(copy.enabled_units for copy in copies),
-            stop_triggers=[name for name in triggers if name not in needed],
-            stop=stop,
-        )
+        disable = dict.fromkeys(copy.enabled_unit for copy in copies if copy.enabled_unit)
+        return AdoptServices(files=self._inspection.files, disable=list(disable), stop=stop)
 
     def _check(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
         ref = copy.resource
@@ -245,8 +233,6 @@ class _AdoptionPlanner:
             return
         if (ref, node) in self._unknown:
             yield make_warning("adopt-state-unknown")
-        if copy.dependents:
-            yield make_warning("adopt-dependents", units=", ".join(copy.dependents))
         if copy.similar_units:
             yield make_warning("adopt-similar-units", units=" ".join(copy.similar_units))
         if not self._is_surplus(ref, node):
@@ -269,7 +255,3 @@ def _follows_shared_storage(resource: Resource, group: GroupDef) -> bool:
     """True if the resource is storage, or starts after some."""
     candidates = group.resources[: group.resources.index(resource) + 1]
     return any(other.filesystem or is_opaque_storage(other) for other in candidates)
-
-
-def _merge(lists: Iterable[list[str]]) -> list[str]:
-    return list(dict.fromkeys(name for names in lists for name in names))

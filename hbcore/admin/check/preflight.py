@@ -366,7 +366,7 @@ def _check_agents(
                 missing_kinds.add(resource.kind)
                 report_missing_agent(agent, group.location.line, config_dir, findings)
     if check_host:
-        units.check_units(installed, findings, config.groups)
+        units.check_units(installed, findings)
     return scripts, findings.finish()
 
 

@@ -9,8 +9,7 @@ from typing import NamedTuple
 from hbcore.agents.lookup import ResolvedAgent, find_unit_name
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.services import query_units
-from hbcore.host.unit_dependencies import query_unsafe_dependencies
-from hbcore.model.config import GroupDef, Resource
+from hbcore.model.config import Resource
 
 ALIAS_DIR = Path("/etc/systemd/system")  # `systemctl disable` deletes the aliases here
 
@@ -23,21 +22,13 @@ class ConfiguredAgent(NamedTuple):
     line: int
 
 
-def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport, groups: Sequence[GroupDef] = ()) -> None:
-    """Add an error to `findings` for each wrapper unit, and each alias that exists only while its unit is enabled.
-
-    An unsafe dependency between the units of the `groups` is an error too.
-    """
-    names = {item.resource: name for item in agents if (name := find_unit_name(item.agent))}
+def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> None:
+    """Add an error to `findings` for each wrapper unit, and each alias that exists only while its unit is enabled."""
     try:
-        units = query_units(names.values())
-        dependencies = query_unsafe_dependencies(groups, names)
+        units = query_units(find_unit_name(item.agent) for item in agents)
     except OSError as error:
         findings.warning(0, "units-unchecked", reason=error.strerror)
         return
-    for dependency in dependencies:
-        code = "unit-order" if dependency.mount else "unit-dependency"
-        findings.error(dependency.group.location.line, code, **dependency.message_args)
     for agent, resource, line in agents:
         unit = units.get(find_unit_name(agent))
         if unit is None:

@@ -48,7 +48,6 @@ from hbcore.host.services import (
     has_runlevel_link,
     has_systemd,
     is_enabled_at_boot,
-    query_activations,
     query_units,
 )
 from hbcore.messages import format_message
@@ -241,14 +240,11 @@ def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) 
 
 
 def _describe_units(candidates: list[tuple[str, str, str]]) -> Iterator[ServiceFact]:
-    """Describe the unit of each (group, resource, unit), and the units that could start it."""
-    activations = query_activations([name for _, _, name in candidates])
+    """Describe the unit of each (group, resource, unit)."""
+    units = query_units(name for _, _, name in candidates)
     for group, resource, name in candidates:
-        if activation := activations.get(name):
-            for unit in (activation.unit, *activation.triggers):
-                yield ServiceFact(group, resource, unit.name, unit.is_enabled, unit.is_active and not unit.is_wrapper)
-            for unit in activation.dependents:
-                yield ServiceFact(group, resource, unit.name, enabled=True, running=False)
+        if unit := units.get(name):
+            yield ServiceFact(group, resource, unit.name, unit.is_enabled, unit.is_active and not unit.is_wrapper)
 
 
 def _describe_init_script(group: str, resource: str, unit: str, root: Path, running: set[str]) -> ServiceFact:

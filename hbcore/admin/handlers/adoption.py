@@ -29,7 +29,7 @@ from hbcore.api.requests.adoption import AdoptServices, InspectServices, Resourc
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
 from hbcore.drbd import tools as drbd_tools
-from hbcore.host.services import SystemdUnit, UnitActivation, query_activations, query_units
+from hbcore.host.services import SystemdUnit, query_units
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
@@ -44,13 +44,14 @@ MAX_CONCURRENT_PROBES = 8
 @answer_query.register
 def inspect_services(request: InspectServices, context: AdminContext) -> list[ServiceCopy]:
     config = parse_draft(request.files)
-    units = map_units(config.groups, AgentPaths(context.config_dir))
-    activations = query_activations(units.values())
-    managed = {activation.unit.name for activation in activations.values()}
+    names = map_units(config.groups, AgentPaths(context.config_dir))
+    units = query_units(names.values())
+    managed = {unit.name for unit in units.values()}
 
     def inspect(ref: ResourceRef, resource: Resource) -> ServiceCopy:
-        if activation := activations.get(units.get(resource, "")):
-            copy = _describe_unit(ref, activation, managed)
+        if own := units.get(names.get(resource, "")):
+            enabled_unit = own.name if own.is_enabled else ""
+            copy = ServiceCopy(resource=ref, state=_get_unit_state(own), enabled_unit=enabled_unit)
         else:
             similar = query_units(list_similar_units(resource)).values()
             in_use = {unit.name for unit in similar if unit.is_enabled or unit.is_active}
@@ -78,9 +79,8 @@ def plan_adopt_services(request: AdoptServices, context: AdminContext) -> Change
         _require_unmanaged(request.stop)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        for verb, units in (("enable", request.enable), ("disable", request.disable), ("stop", request.stop_triggers)):
-            if units:
-                service.run_command("systemctl", verb, "--", *units)
+        if request.disable:
+            service.run_command("systemctl", "disable", "--", *request.disable)
         for resource in resources:
             on_progress(make_message("adopt-stopping", resource=resource.name, node=get_local_node_name()))
             _stop(resource, context.config_dir, request.files)
@@ -104,22 +104,6 @@ def _require_unmanaged(refs: Sequence[ResourceRef]) -> None:
             is_managed = group.node == status.node and not resource.disabled
             if is_managed and ResourceRef(group=group.name, name=resource.name) in refs:
                 raise ControlError("adopt-already-managed", resource=resource.name, node=status.node)
-
-
-def _describe_unit(ref: ResourceRef, activation: UnitActivation, managed: set[str]) -> ServiceCopy:
-    unit = activation.unit
-    wrappers = [dependent for dependent in activation.dependents if dependent.is_wrapper]
-    siblings = query_units(name for wrapper in wrappers for name in wrapper.instances if name not in managed)
-    active_triggers = [trigger.name for trigger in activation.triggers if trigger.is_active]
-    return ServiceCopy(
-        resource=ref,
-        state=_get_unit_state(unit),
-        enabled_units=[starter.name for starter in (unit, *wrappers, *activation.triggers) if starter.is_enabled],
-        siblings=[sibling.name for sibling in siblings.values() if not sibling.is_enabled],
-        active_triggers=active_triggers,
-        required_triggers=[name for name in active_triggers if name in unit.requirements],
-        dependents=[dependent.name for dependent in activation.dependents if not dependent.is_wrapper],
-    )
 
 
 def _get_unit_state(unit: SystemdUnit) -> ServiceState:

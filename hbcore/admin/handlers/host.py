@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown
+from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
@@ -35,6 +35,7 @@ from hbcore.api.requests.host import (
     NodeDescription,
     ReadClock,
     ReloadDaemon,
+    RemoveGates,
     ResumeGroups,
     ShowServiceFiles,
     StartDaemon,
@@ -120,6 +121,19 @@ def plan_install_compat(request: InstallCompat, context: AdminContext) -> Change
 def plan_install_monitoring(request: InstallMonitoring, context: AdminContext) -> ChangePlan:
     entries = components.list_monitoring_files(pacemaker=context.is_pacemaker)
     return _plan_install(request, context, entries, () if context.is_pacemaker else _list_missing_groups(request))
+
+
+@plan_change.register
+@plan_pacemaker_change.register
+def plan_remove_gates(request: RemoveGates, context: AdminContext) -> ChangePlan:
+    if service.find_pid():
+        raise ControlError("gates-daemon-running", node=get_local_node_name())
+
+    def apply(on_progress: ProgressCallback) -> ApplyResult:
+        return ApplyResult(changed=True, messages=unit_release.remove_gates())
+
+    steps = unit_release.describe_release(context.config_dir)
+    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
 
 
 def _list_missing_groups(request: InstallService | InstallMonitoring) -> list[str]:

@@ -388,4 +388,5 @@ def _describe_result(context: AdminContext, nodes: list[str], edit: NodeEdit) ->
         yield make_message("node-start-after-copy", node=edit.add)
     if edit.remove:
         yield make_message("node-removed-old-config", node=edit.remove)
+        yield make_message("node-removed-has-gates", node=edit.remove)
         yield make_message("node-removed-has-keys", node=edit.remove)

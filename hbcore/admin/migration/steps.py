@@ -17,7 +17,7 @@ from typing import TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin import group_suspension, local_daemon, service
+from hbcore.admin import group_suspension, local_daemon, service, unit_release
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
@@ -195,7 +195,7 @@ def _freeze(context: StepContext) -> None:
         raise ControlError("migration-outdated")
 
 
-def _retire(context: StepContext) -> None:
+def _retire(context: StepContext) -> list[Message]:
     config = _load_config()
     if service.find_pid():  # otherwise a stop would take the groups down
         _require_maintenance(_wait(local_daemon.get_status, TIMEOUT_S), "on", "pending")
@@ -213,6 +213,7 @@ def _retire(context: StepContext) -> None:
         raise ControlError("migration-watchdog-armed", node=context.node, device=config.watchdog)
     _release_addresses(context.node, config)
     _order_units_before_pacemaker()
+    return unit_release.remove_gates()  # after a rollback, hbcored installs them again
 
 
 def _load_config() -> ClusterConfig:

@@ -31,11 +31,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         resource: The resource.
         state: Whether it runs. It is "unknown" if neither its status action nor systemd tells, or while its
             unit is starting or stopping.
-        enabled_units: The enabled units that exist to start it: its own unit, wrappers and triggers.
-        siblings: The services outside the cluster that start at boot only through those wrappers.
-        active_triggers: The active sockets, timers and path units that can start it.
-        required_triggers: Those of them whose stop would stop it too.
-        dependents: The other enabled services that start it at boot.
+        enabled_unit: Its unit if that is enabled, or "".
         similar_units: For a script or OCF agent, the enabled or active units whose name suggests the same service.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
@@ -44,11 +40,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
 
     resource: ResourceRef
     state: ServiceState = "stopped"
-    enabled_units: list[str] = []
-    siblings: list[str] = []
-    active_triggers: list[str] = []
-    required_triggers: list[str] = []
-    dependents: list[str] = []
+    enabled_unit: str = ""
     similar_units: list[str] = []
     hides_data: bool = False
     mount_point_unreadable: bool = False
@@ -70,18 +62,14 @@ class AdoptServices(ChangeRequest, frozen=True, kw_only=True):
 
     Attributes:
         files: The configuration that defines the resources.
-        enable: The units that must still start at boot once their wrapper is disabled.
         disable: The units that must not start at boot.
-        stop_triggers: The sockets, timers and path units to stop.
         stop: The resources to stop, in this order. This is refused if hbcored runs one of them here.
     """
 
     COMMAND = "resource add"
 
     files: _Files
-    enable: _Units = []
     disable: _Units = []
-    stop_triggers: _Units = []
     stop: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)] = []
 
     def list_arguments(self) -> Iterator[str]:

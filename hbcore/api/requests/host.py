@@ -78,6 +78,12 @@ class InstallService(ChangeRequest, frozen=True, kw_only=True):
     remove: bool = False
 
 
+class RemoveGates(ChangeRequest, frozen=True, kw_only=True):
+    """Remove the gates of this host's systemd units, and disable those units. This is refused while hbcored runs."""
+
+    COMMAND = "system remove-gates"
+
+
 class InstallCompat(ChangeRequest, frozen=True, kw_only=True):
     """Install heartbeat's command names and the alias heartbeat.service.
 

@@ -1,4 +1,4 @@
-"""`hbctl system install` and `hbctl system firewall`: integrate a node with systemd, monitoring and the firewall."""
+"""`hbctl system install|remove-gates|firewall`: integrate a node with systemd, monitoring and the firewall."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from hbcore.api.requests.host import (
     InstallMonitoring,
     InstallService,
     ListFirewallRules,
+    RemoveGates,
     ShowServiceFiles,
 )
 from hbcore.cli.changes import run_change, run_query
@@ -66,6 +67,12 @@ def _install(
     if next_steps_code and exit_code == EXIT_OK and not invocation.json and not invocation.dry_run:
         print_lines(format_message(next_steps_code).splitlines())
     return exit_code
+
+
+@command
+@confirmation_options
+def remove_gates(invocation: Invocation) -> int:
+    return run_change(invocation, RemoveGates())
 
 
 @command

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from hbcore.agents.lookup import AgentPaths, map_units
-from hbcore.host.services import has_systemd, query_activations
-from hbcore.host.timer_alignment import sleep_until_tick
-from hbcore.host.unit_dependencies import query_unsafe_dependencies
-from hbcore.model.config import GroupDef
-
-POLL_INTERVAL_S = 30.0  # each poll runs systemctl
-RECHECK_INTERVAL_S = 5.0  # while there is a warning, so that it ends soon after the fix
+from hbcore.host.services import SystemdUnit, query_units
+from hbcore.host.unit_gates import UnitGate, is_gate_loaded
+from hbcore.model.config import GroupDef, Resource
 
 
 class UnitWarning(Struct, frozen=True):
@@ -25,38 +19,31 @@ class UnitWarning(Struct, frozen=True):
     args: dict[str, str]
 
 
-async def watch_units(groups: Sequence[GroupDef], paths: AgentPaths) -> AsyncIterator[list[UnitWarning]]:
-    """Yield the current warnings periodically. Ends at once if there can be none."""
-    while has_systemd() and any(resource.is_service for group in groups for resource in group.resources):
-        warnings = await asyncio.to_thread(lambda: list(_find_warnings(groups, paths)))
-        yield warnings
-        await sleep_until_tick(RECHECK_INTERVAL_S if warnings else POLL_INTERVAL_S)
-
-
-def _find_warnings(groups: Sequence[GroupDef], paths: AgentPaths) -> Iterator[UnitWarning]:
-    units = map_units(groups, paths)
+def check_units(
+    groups: Sequence[GroupDef], names: Mapping[Resource, str], gates: Mapping[str, UnitGate]
+) -> list[UnitWarning]:
+    """Ask systemd about the units in `names`, a result of `map_units`. This blocks while systemd reloads."""
     try:
-        activations = query_activations(units.values())
-        dependencies = query_unsafe_dependencies(groups, units)
+        units = query_units(names.values())
     except OSError as error:
-        yield UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})
-        return
-    for dependency in dependencies:
-        code = "alarm-unit-order" if dependency.mount else "alarm-unit-dependency"
-        yield UnitWarning(code, dependency.starter, dependency.message_args)
+        return [UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})]
+    warnings = {}
     for group in groups:
         for resource in group.resources:
-            activation = activations.get(units.get(resource, ""))
-            if activation is None:
-                continue
-            unit = activation.unit
-            args = {"group": group.display_name, "unit": unit.name}
-            if unit.load_state != "loaded":
-                yield UnitWarning("alarm-unit-unusable", unit.name, {**args, "state": unit.load_state})
-            if not group.exclusive or resource.policy.per_node:
-                continue
-            for starter in (unit, *activation.dependents):
-                if starter.is_enabled:
-                    yield UnitWarning("alarm-unit-enabled", starter.name, {**args, "starter": starter.name})
-            for trigger in activation.triggers:
-                yield UnitWarning("alarm-unit-triggered", trigger.name, {**args, "starter": trigger.name})
+            name = names.get(resource, "")
+            if unit := units.get(name):
+                is_exclusive = group.exclusive and not resource.policy.per_node
+                for warning in _check_unit(unit, gates.get(name), group.display_name, is_exclusive):
+                    warnings[warning.code, warning.subject] = warning
+    return list(warnings.values())
+
+
+def _check_unit(unit: SystemdUnit, gate: UnitGate | None, group: str, is_exclusive: bool) -> Iterator[UnitWarning]:
+    args = {"group": group, "unit": unit.name}
+    if unit.load_state != "loaded":
+        yield UnitWarning("alarm-unit-unusable", unit.name, {**args, "state": unit.load_state})
+    elif gate is not None and not is_gate_loaded(unit):
+        yield UnitWarning("alarm-unit-ungated", unit.name, args)
+    needs_permit = gate is not None and gate.needs_permit
+    if is_exclusive and unit.is_enabled and not needs_permit:
+        yield UnitWarning("alarm-unit-enabled", unit.name, args)

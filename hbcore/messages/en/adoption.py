@@ -5,28 +5,32 @@ MESSAGES = {
     "unit-wrapper-empty": "{resource} cannot be monitored, because {unit} runs nothing itself: use the unit that runs "
     "the service, such as systemd:NAME@INSTANCE",
     "unit-alias": "{resource} is an alias that disappears when its unit is disabled: use {spec}",
-    "unit-dependency": "{starter} makes systemd start {unit}, even if {other} runs on another node: remove that "
-    "dependency from the unit, or merge {group} into {other}",
-    "unit-order": "{starter} makes systemd start {unit} before {resource} is mounted: put {resource} before {starter} "
-    "in {group}",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "dr-unchecked-systemd": "cannot ask systemd which services are enabled or running",
     "fix-unchecked-systemd": "run `systemctl status` to see the error",
     "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node. Run `systemctl "
-    "disable {starter}` on {node}",
-    "alarm-unit-triggered": "{starter} can start {unit} on {node}, even if {group} runs on another node. Run "
-    "`systemctl disable --now {starter}` on {node}, or add it to the group if the service requires it",
-    "alarm-unit-dependency": "{starter} makes systemd start {unit} on {node}, even if {other} runs on another node. "
-    "Remove that dependency from the unit, or merge {group} into {other}",
-    "alarm-unit-order": "{starter} makes systemd start {unit} on {node} before {resource} is mounted. Put {resource} "
-    "before {starter} in {group}",
+    "disable {unit}` on {node}",
+    "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not in "
+    "effect. Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, and run `systemctl "
+    "daemon-reload`",
+    "alarm-unit-gates-failed": "{node} cannot update the gates or permits of its units, so systemd may allow or refuse "
+    "the wrong starts: {reason}",
     "alarm-unit-unusable": "{group} cannot start on {node}, because systemd has not loaded {unit} ({state}). See "
     "`systemctl status {unit}` on {node}",
     "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",
+    "gates-step-remove": "Remove the gate of {unit}",
+    "gates-left-stopped": "{unit} is left stopped and disabled. To use it without the cluster, run `systemctl enable "
+    "--now {unit}`",
+    "gates-left-running": "{unit} is left running, but disabled. To use it without the cluster, run `systemctl enable "
+    "{unit}`",
+    "gates-mounts-kept": "{unit} still starts on {node} only while its file systems are mounted. If its data moves, "
+    "delete {path}",
+    "gates-not-removed": "{node} cannot remove the gates of its units: {reason}",
+    "gates-daemon-running": "hbcored is running on {node}, and would install the gates again. Run `hbctl cluster stop` "
+    "first",
     "adopt-keeps": "{resource} is running on {nodes}; the copy on {kept} is kept",
     "adopt-keeps-none": "{resource} is running on {nodes}; no copy is kept",
     "adopt-restarts": "{resource} is restarted on {node}, because {predecessor} must start first",
-    "adopt-enable": "enable {unit}, so that it still starts at boot",
     "adopt-disable": "disable {unit} at boot",
     "adopt-stop": "stop {name}",
     "adopt-hides-data": "{directory} contains files, which mounting {device} will hide. If they are needed, first stop"
@@ -37,7 +41,6 @@ MESSAGES = {
     "copy the data to {device}, unmount {directory}, and remove it from /etc/fstab",
     "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
     "its group's",
-    "adopt-dependents": "{resource} is also started at boot by {units}: disable that, or add it to the group",
     "adopt-similar-units": "systemd may run the same service as {resource}. If so, run `systemctl disable --now "
     "{units}`",
     "adopt-starts-elsewhere": "{resource} will be stopped on {node} and started on {owner}, without any data on the "

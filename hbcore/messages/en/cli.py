@@ -88,6 +88,8 @@ MESSAGES: dict[str, str] = {
     "any of their addresses. Use --old-address IP",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "
     "configuration or add the node again",
+    "node-removed-has-gates": "To use the services on {node} without the cluster, run `hbctl system remove-gates` "
+    "there",
     "node-removed-has-keys": "The keys on {node} remain valid until you run `hbctl cluster rotate-key`",
     "node-remove-preferred": "{node} is the preferred node of group {group}. Run `hbctl group edit {group} --prefer "
     "NODE` first",

@@ -10,6 +10,9 @@ MESSAGES: dict[str, str] = {
     "help-system-install-compat": "Install heartbeat's commands for existing scripts. These are hb_standby, "
     "hb_takeover, cl_status, ha_propagate and send_arp, at their usual paths, and the alias heartbeat.service.",
     "example-system-install-compat": "hbctl system install compat\nhbctl system install compat --remove",
+    "help-system-remove-gates": "Let systemd start services without the cluster. Run this on a node that has been "
+    "removed. The units are left disabled, and still start only while their file systems are mounted.",
+    "example-system-remove-gates": "hbctl system remove-gates --dry-run\nhbctl system remove-gates",
     "help-system-install-monitoring": "Install metrics units and monitoring templates. These are systemd units that "
     "export the metrics, Prometheus alerting rules, a Grafana dashboard and a Zabbix template. Nothing is enabled.",
     "example-system-install-monitoring": "hbctl system install monitoring",

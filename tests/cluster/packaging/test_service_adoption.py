@@ -111,12 +111,12 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     assert node2.run(f"systemctl show --value -p InactiveExitTimestampMonotonic {unit}") == "0\n"
     assert read_pid(node2, f"postgresql@{version}-local")
     assert not list_unit_alarms(node2)
-    node2.run("systemctl enable postgresql")
-    until(lambda: list_unit_alarms(node2) == {("alarm-unit-enabled", "postgresql.service")}, 120)
-    until(lambda: node1.execute("hbctl health").returncode == 1, 60)
+    node2.run("systemctl restart postgresql && systemctl reload postgresql")
+    assert node2.execute(f"systemctl start {unit}").returncode == 1
+    assert not read_pid(node2, unit)
 
 
-def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Workstation) -> None:
+def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation) -> None:
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
     pid = read_pid(node1, "apache2")
     node2.run("systemctl stop apache2")  # so the group prefers node1, although it is named last
@@ -138,20 +138,18 @@ def test_units_sockets_and_scripts_are_left_running_only_on_the_owner(admin: Wor
     run_hbctl(node2, "resource add jobs systemd:queue")
     assert [read_pid(server, "queue") for server in servers] == [pid, 0]
     for server in servers:
-        states = server.run("systemctl is-enabled queue queue.socket; systemctl is-active queue.socket", check=False)
-        assert states.split() == ["disabled", "disabled", "inactive"]
+        assert server.run("systemctl is-enabled queue", check=False) == "disabled\n"
 
-    node2.run("systemctl start queue.socket && systemctl enable queue apache2")  # Apache's group is not exclusive
-    expected = {("alarm-unit-enabled", "queue.service"), ("alarm-unit-triggered", "queue.socket")}
-    until(lambda: list_unit_alarms(node2) == expected, 120)
+    node2.run("systemctl enable queue apache2")  # no alarm: queue needs a permit, and Apache's group is not exclusive
     assert "service-enabled" in node2.run("hbctl doctor --json", check=False)
-    node2.run("systemctl disable --now queue queue.socket && systemctl mask apache2")
+    node2.run("systemctl mask apache2")
     until(lambda: list_unit_alarms(node2) == {("alarm-unit-unusable", "apache2.service")}, 60)
     node2.run("systemctl unmask apache2")
     until(lambda: not list_unit_alarms(node2), 60)
 
     # The init script hides the failure of the unit's stop command.
     run_hbctl(node1, f"group edit {NET}.100 --exclusive true")
+    until(lambda: list_unit_alarms(node2) == {("alarm-unit-enabled", "apache2.service")}, 60)  # it needs no permit
     node1.run(BREAK_APACHE_STOP)
     run_hbctl(node1, f"group move {NET}.100 node2", code=1)
     assert node1.run("pidof apache2") and not read_pid(node2, "apache2")

@@ -17,8 +17,7 @@ GENERATOR = "/lib/systemd/system-generators/systemd-sysv-generator"
 INSTALL = r"""set -e
 systemctl disable --now apache2
 cd /etc/systemd/system
-printf '[Service]\nExecStart=/bin/sleep infinity\n' | tee db.service app.service
-printf '[Unit]\nWants=db.service\n[Service]\nType=oneshot\nExecStart=/bin/true\n' >wrapper.service
+printf '[Service]\nExecStart=/bin/sleep infinity\n' >db.service
 printf '[Service]\nType=forking\nKillMode=process\nExecStart=sh -c "sleep 999 & test ! -e /run/bad"\n' >forks.service
 install /dev/stdin /etc/init.d/legacy <<'EOF'
 #!/bin/sh
@@ -42,7 +41,6 @@ EOF
 systemctl daemon-reload
 """
 DETACHED_UNIT = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=touch /run/detached\nExecStop=rm /run/detached"
-ADD_DEPENDENCY = r"printf '[Unit]\nWants=wrapper.service\n' >>/etc/systemd/system/app.service; systemctl daemon-reload"
 
 
 @pytest.fixture
@@ -104,38 +102,6 @@ def test_helper_process_does_not_block_a_nonexclusive_group(servers: list[Contai
     add_group(node1, "systemd:forks --exclusive false")
     node1.run("touch /run/bad; systemctl stop forks")
     until(lambda: has_address(node2), 40, 1)
-
-
-def test_dependency_on_the_unit_of_another_group_is_reported_and_refused(servers: list[Container]) -> None:
-    node1, node2 = servers
-    add_group(node1, "systemd:db")
-    node1.run("hbctl group add systemd:app --name app --prefer node2 --yes")
-    node2.run(ADD_DEPENDENCY)
-    until(lambda: "alarm-unit-dependency" in [alarm["code"] for alarm in node2.status()["alarms"]], 45, 2)
-    refused = node2.execute("hbctl config check --json")
-    assert refused.returncode == 1 and '"unit-dependency"' in refused.stdout
-    node2.run("systemctl restart hbcored")
-    until(lambda: "alarm-unit-dependency" in node2.run("hbctl status --json", check=False), 45, 2)
-
-
-def test_unit_that_pulls_in_another_before_its_mount_is_refused(servers: list[Container]) -> None:
-    node1, _ = servers
-    node1.run(ADD_DEPENDENCY)
-    mount = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv::fstype=tmpfs"
-    refused = node1.execute(f"hbctl group add systemd:app {mount} systemd:db --yes --json")
-    assert refused.returncode == 1 and '"unit-order"' in refused.stdout
-    add_group(node1, f"{mount} systemd:app systemd:db")
-
-
-def test_dependency_through_a_target_is_refused(servers: list[Container]) -> None:
-    node1, _ = servers
-    add_group(node1, "systemd:db")
-    node1.run("cd /etc/systemd/system; echo '[Unit]' >stack.target; systemctl add-wants stack.target db")
-    node1.run("systemctl add-wants app.service stack.target")
-    refused = node1.execute("hbctl group add systemd:app --yes --json")
-    assert refused.returncode == 1 and '"unit-dependency"' in refused.stdout
-    node1.run("systemctl add-wants sysinit.target db")
-    node1.run("hbctl group add systemd:apache2 --yes")
 
 
 def test_masked_unit_does_not_run_on_two_nodes(servers: list[Container]) -> None:

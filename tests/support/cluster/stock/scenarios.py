@@ -45,10 +45,9 @@ def add_groups(c: StockCluster) -> None:
     _wait_for_single_copies(c)
     run_parallel(lambda service: c.move(service, c.node2), c.services)
     for node in c.nodes:
-        boot_units = node.run("systemctl list-dependencies --all --plain multi-user.target").split()
-        enabled = [service.unit for service in c.services if f"{service.unit}.service" in boot_units]
-        assert "hbcored.service" in boot_units
-        assert not enabled, f"{node.name} still starts {enabled} at boot"
+        node.run("systemctl is-enabled hbcored")
+        for service in c.services:
+            assert node.run(f"systemctl is-enabled {service.unit}", check=False) != "enabled\n"
 
 
 def kill_servers(c: StockCluster) -> None:
@@ -125,14 +124,16 @@ def reboot_both(c: StockCluster) -> None:
 
 
 def boot_with_enabled_units(c: StockCluster) -> None:
-    """Enable the units again, and cut the power of both nodes. The databases then start on their local disks."""
+    """Enable the units again, and cut the power of both nodes. The gates must still hold."""
     units = " ".join(service.unit for service in c.services)
     run_parallel(lambda node: node.run(f"systemctl enable {units}"), c.nodes)
     run_parallel(Container.power_off, c.nodes)
     _boot_both(c)
     _wait_for_single_copies(c)
-    if any(service.data_dir for service in c.services):
-        wait_for(lambda: c.node1.execute("hbctl health").returncode == 1, "a warning about the enabled units")
+    for service in c.services:
+        if service.data_dir:
+            exit_codes = [node.execute(f"systemctl start {service.unit}").returncode for node in c.nodes]
+            assert any(exit_codes), f"{service.unit} can start on both nodes"
     run_parallel(lambda node: node.run(f"systemctl disable {units}"), c.nodes)
     _clear_failures(c)
 

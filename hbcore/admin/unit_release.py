@@ -1,0 +1,51 @@
+"""Return the cluster's units to systemd, on a host that hbcored no longer manages (docs/decisions/0059)."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hbcore.admin import service
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.agents.lookup import AgentPaths, map_units
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema.base import Message
+from hbcore.config.load import load_config
+from hbcore.host import unit_gates
+from hbcore.host.services import has_systemd, query_units, reload_systemd
+
+
+def describe_release(config_dir: Path) -> list[Message]:
+    """Return the steps of `remove_gates`, and the state in which it leaves each unit that does not start at boot.
+
+    Raises:
+        OSError: systemd does not answer.
+    """
+    gated = unit_gates.read_gates()
+    config = load_config(config_dir).draft
+    configured = map_units(config.groups if config else (), AgentPaths(config_dir))
+    steps = [make_message("gates-step-remove", unit=name) for name in gated]
+    for name, unit in query_units([*gated, *configured.values()]).items():
+        if name in gated or not unit.is_enabled:
+            steps.append(make_message("gates-left-running" if unit.is_active else "gates-left-stopped", unit=name))
+    return steps
+
+
+def remove_gates() -> list[Message]:
+    """Disable the units that have a gate, and remove the gates. hbcored must be stopped. This can be repeated.
+
+    Returns:
+        A message for each unit that still cannot start without its file systems.
+
+    Raises:
+        ControlError: A file could not be changed, or systemd does not answer.
+    """
+    node = get_local_node_name()
+    try:
+        if enabled := [unit.name for unit in query_units(unit_gates.read_gates()).values() if unit.is_enabled]:
+            service.run_command("systemctl", "disable", "--", *enabled)
+        kept = unit_gates.release_gates()
+        if has_systemd():
+            reload_systemd()
+    except OSError as error:
+        raise ControlError("gates-not-removed", node=node, reason=error) from None
+    return [make_message("gates-mounts-kept", unit=unit, node=node, path=path) for unit, path in kept.items()]
