@@ -27,7 +27,7 @@ class GroupOption(NamedTuple):
     choices: tuple[str, ...]
     default: str = ""
     has_delay: bool = False
-    needs: Literal["", "checks", "drbd"] = ""
+    needs: Literal["", "checks", "drbd", "filesystem"] = ""
 
     @property
     def name(self) -> str:
@@ -58,6 +58,7 @@ GROUP_OPTIONS = {
         GroupOption("failover", ("auto", "manual"), default="auto", has_delay=True),
         GroupOption("exclusive", BOOLEAN),
         GroupOption("stale_data", ("confirm", "allow"), default="confirm", needs="drbd"),
+        GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem"),
         GroupOption("guard", ("auto", "required", "off")),
     )
 }

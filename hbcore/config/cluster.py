@@ -276,6 +276,7 @@ def _build_group(
         all_fail=AllFail(options.get_value("all_fail").word),
         disabled=resources[enabled_count:],
         stale_data=StaleData(options.get_value("stale_data").word),
+        claims_disks=options.get_value("disk_claim").word != "off",
     )
 
 

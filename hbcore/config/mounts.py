@@ -5,6 +5,7 @@ This module only interprets the configuration; it does not access the mounts.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
@@ -47,6 +48,15 @@ def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
         for resource in group.resources:
             if (parts := resource.filesystem) is not None:
                 yield Mount(group, *parts)
+
+
+def iter_boot_mounts(fstab: str) -> Iterator[tuple[str, str]]:
+    """Yield the path and mount point of each local device that this fstab(5) text mounts at boot."""
+    for line in fstab.splitlines():
+        device, directory, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
+        path = to_device_path(device)
+        if path and "noauto" not in options.split(","):
+            yield path, os.path.normpath(directory)
 
 
 def is_opaque_storage(resource: Resource) -> bool:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.agents.hooks import HookRunner
 from hbcore.agents.runner import ResourceRunner
+from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer
 from hbcore.daemon.drivers.guard import GateManager
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
@@ -70,6 +71,8 @@ class EffectExecutor:
         addresses: VipManager,
         gates: GateManager,
         mounts: NetworkMountMonitor,
+        claims: StandbyClaims,
+        release_check: ReleaseCheck,
         arp: NeighborService,
         disk: StateWriter,
         records: RecordStore,
@@ -90,6 +93,8 @@ class EffectExecutor:
             addresses: Lists the neighbors to probe.
             gates: Provides the lifetime of each group's addresses.
             mounts: Detects hung network mounts.
+            claims: Holds the disks of groups that run elsewhere.
+            release_check: Verifies that an unmounted disk is no longer in use.
             arp: Sends probes and announcements.
             disk: Writes the persistent state.
             records: Writes the records of the resources that may be running.
@@ -117,6 +122,8 @@ class EffectExecutor:
         self._addresses = addresses
         self._gates = gates
         self._mounts = mounts
+        self._claims = claims
+        self._release_check = release_check
         self._arp = arp
         self._disk = disk
         self._boost = boost
@@ -160,6 +167,8 @@ class EffectExecutor:
             self._step(OperationFinished(run.op, OperationOutcome.FAILED, detail))
             return
         self.active_operations += run.operation != "status"
+        await self._claims.wait_released(run)
+        self._release_check.prepare(run)
         result = await self._runner.run(
             run.op,
             run.resource,
@@ -170,6 +179,7 @@ class EffectExecutor:
             interval_ns=run.interval_ns,
             is_exclusive=run.is_exclusive,
         )
+        result = await self._release_check.verify(run, result)
         self.active_operations -= run.operation != "status"
         (result,) = await self._mark_hung_mounts([run], [result])
         await self._report_script(result)

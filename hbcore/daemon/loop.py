@@ -38,6 +38,7 @@ from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
+from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
@@ -222,12 +223,16 @@ class DaemonLoop:
             format_message=coded,
         )
         self._boost = PriorityBoost()
+        self._claims = StandbyClaims(self._engine.state, self._tasks)
+        self._release_check = ReleaseCheck(self._engine.state, self._runtime / "mounted")
         self._executor = EffectExecutor(
             runner=self._runner,
             hooks=self._hooks,
             addresses=addresses,
             gates=self._network.gates,
             mounts=self._mounts,
+            claims=self._claims,
+            release_check=self._release_check,
             arp=arp,
             fencer=self._fencer,
             boost=self._boost,
@@ -409,6 +414,7 @@ class DaemonLoop:
         self._network.set_definitions(definitions)
         self._directors.set_definitions(definitions)
         self._unit_gates.set_definitions(definitions)
+        self._claims.follow_definitions()
         self._secret_resolver.restore(path for definition in definitions for path in definition.secret_files)
         resources = {(group.name, item.name) for group in definitions for item in (*group.resources, *group.disabled)}
         self._runner.outputs.retain(resources | {(name, HOOKS_RESOURCE) for name in state.groups})
@@ -750,6 +756,7 @@ class DaemonLoop:
         self._boost.observe(self._engine.state, clock.now_ns())
         self._follow_definitions()
         self._unit_gates.sync_permits()
+        self._claims.sync()
         dispatch_effects(self._inputs.uptimes.filter_effects(effects, self._engine.state.groups), self._executor)
         if self._checks:
             self._checks.sync()
@@ -813,6 +820,8 @@ class DaemonLoop:
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.is_disk_full = self._disk.is_full
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
+        self._inputs.busy_disks = self._claims.list_busy()
+        self._inputs.unreleased_disks = self._release_check.list_busy()
         self._inputs.fence_results = self._fencer.results
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.checks = self._checks.list_statuses() if self._checks else []

@@ -23,15 +23,16 @@ class MountEntry(Struct, frozen=True):
     directory: str
     fstype: str
     source: str
+    device_number: str  # MAJOR:MINOR
 
 
-def list_mounts(root: Path = ROOT) -> Iterator[MountEntry]:
+def list_mounts(root: Path = ROOT, pid: str = "self") -> Iterator[MountEntry]:
     """Yield the mounts in proc_pid_mountinfo(5), without accessing them. A later one covers an earlier one."""
     # With FUSE, any user can choose the names, so only the kernel's separators count, and no other whitespace.
-    for line in read_text(root / "proc/self/mountinfo", MAX_MOUNTINFO_BYTES).split("\n"):
+    for line in read_text(root / f"proc/{pid}/mountinfo", MAX_MOUNTINFO_BYTES).split("\n"):
         mount, _, filesystem = (part.split(" ") for part in line.partition(" - "))
         if len(mount) > 4 and len(filesystem) > 1:
-            yield MountEntry(mount[4], filesystem[0], filesystem[1])
+            yield MountEntry(mount[4], filesystem[0], filesystem[1], mount[2])
 
 
 def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:

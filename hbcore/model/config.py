@@ -463,6 +463,7 @@ class GroupDef(Struct, frozen=True):
     hooks: tuple[Hook, ...] = ()  # those of one event run in this order
     disabled: tuple[Resource, ...] = ()
     stale_data: StaleData = StaleData.CONFIRM
+    claims_disks: bool = True  # a standby holds the group's block devices, so that they cannot be mounted there
 
     @property
     def display_name(self) -> str:
@@ -551,6 +552,7 @@ class GroupDef(Struct, frozen=True):
                         "hooks": [(hook.event.value, hook.command, hook.timeout_ns, hook.user) for hook in self.hooks],
                         "disabled": [_resource_settings(resource) for resource in self.disabled],
                         "allow-stale-data": self.stale_data is StaleData.ALLOW,
+                        "no-disk-claim": not self.claims_disks,
                     }
                 ),
             }

@@ -93,6 +93,8 @@ def _build_option_fields(option: GroupOption, draft: GroupDraft) -> list[FormFie
             return any(values.get(f"{prefix}kind") for prefix in draft.check_prefixes)
         if option.needs == "drbd":  # one that is set must stay visible, so that it can be removed
             return bool(values[option.name]) or any(resource.kind == "drbd" for resource in draft.resources)
+        if option.needs == "filesystem":
+            return bool(values[option.name]) or any(resource.kind == "disk" for resource in draft.resources)
         return True
 
     label = format_message(option.label_code)

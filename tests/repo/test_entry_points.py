@@ -28,6 +28,7 @@ ENTRY_POINTS = {
     "hbcore.cli.hbctl",
     "hbcore.cli.install.documentation",
     "hbcore.daemon",
+    "hbcore.host.storage.claim_helper",
     "hbcore.lab",
     "hbcore.lab.pacemaker",
     "hbcore.lab.probes.arp",

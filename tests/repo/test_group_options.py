@@ -33,7 +33,8 @@ pytestmark = pytest.mark.parametrize("option", GROUP_OPTIONS.values(), ids=list(
 
 def write_group(option: GroupOption, directory: Path) -> AdminContext:
     """Write a configuration with one group to which the option applies."""
-    resources = f"node1 {GROUP}/24/eth0 {'drbddisk::r0' if option.needs == 'drbd' else ''}\n"
+    storage = {"drbd": "drbddisk::r0", "filesystem": "Filesystem::/dev/sdq1::/srv/data::ext4"}.get(option.needs, "")
+    resources = f"node1 {GROUP}/24/eth0 {storage}\n"
     path = write_config(directory / "ha.d", {**BASE, "haresources": resources, "hbcore.yaml": YAML})
     return AdminContext(config_dir=path, local_only=True)
 

@@ -9,7 +9,14 @@ import os
 from collections.abc import Collection
 from pathlib import Path
 
-from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, Mount, is_network_share, iter_mounts, to_device_path
+from hbcore.config.mounts import (
+    CLUSTER_FILE_SYSTEMS,
+    Mount,
+    is_network_share,
+    iter_boot_mounts,
+    iter_mounts,
+    to_device_path,
+)
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import list_mounts, read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
@@ -152,12 +159,5 @@ def _list_btrfs_members(device: Path) -> list[Path]:
 
 def _read_boot_mounts(fstab: Path) -> tuple[set[str], set[str]]:
     """Return the real paths of the devices that fstab(5) mounts at boot, and their mount points."""
-    devices = set()
-    directories = set()
-    for line in read_text(fstab).splitlines() if fstab.is_file() else ():
-        device, directory, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
-        path = to_device_path(device)
-        if path and "noauto" not in options.split(","):
-            devices.add(os.path.realpath(path))
-            directories.add(os.path.normpath(directory))
-    return devices, directories
+    mounts = list(iter_boot_mounts(read_text(fstab) if fstab.is_file() else ""))
+    return {os.path.realpath(path) for path, _ in mounts}, {directory for _, directory in mounts}

@@ -187,6 +187,10 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
     for disk in inputs.missing_disks:
         args = {"group": disk.group.display_name, "device": disk.name, "node": state.node_name}
         alarm("alarm-disk-missing", disk.group.name, **args)
+    for code, disks in (("alarm-disk-in-use", inputs.busy_disks), ("alarm-disk-not-released", inputs.unreleased_disks)):
+        for busy in disks:
+            display_name = state.groups[busy.group].definition.display_name
+            alarm(code, busy.group, group=display_name, device=busy.device, holder=busy.holder, node=state.node_name)
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:

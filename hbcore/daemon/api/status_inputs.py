@@ -13,6 +13,7 @@ from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import CheckStatus
 from hbcore.config.mounts import Mount
 from hbcore.daemon.config_progress import ConfigState
+from hbcore.daemon.drivers.disks import BusyDisk
 from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.shared_disks import RequiredDisk
 from hbcore.daemon.monitors.units import UnitWarning
@@ -62,6 +63,8 @@ class StatusInputs(Struct):
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     missing_disks: Sequence[RequiredDisk] = ()
+    busy_disks: Sequence[BusyDisk] = ()  # StandbyClaims.list_busy
+    unreleased_disks: Sequence[BusyDisk] = ()  # ReleaseCheck.list_busy
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
     peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
     damaged_files: list[QuarantinedFile] = field(default_factory=list)

@@ -21,6 +21,7 @@ from hbcore.model.config import GroupDef, Resource
 
 POLL_INTERVAL_S = 5.0
 LVM_INTERVAL_S = 30.0  # vgs reads every disk; this is also how long it may take
+DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 SYSFS_BLOCK = Path("/sys/class/block")
 OFFLINE_STATES = ("offline", "transport-offline")  # of a SCSI device; "blocked" means that it is reconnecting
 VOLUME_GROUP_PARAMETERS = {"LVM": "volgrpname", "LVM-activate": "vgname"}  # by agent
@@ -68,7 +69,7 @@ def iter_required_disks(groups: Sequence[GroupDef], node: str) -> Iterator[Requi
             device, _, _ = resource.filesystem or ("", "", "")
             if volume_group and all(map(_get_volume_group, providers)):
                 yield RequiredDisk(group, volume_group, is_volume_group=True)
-            elif to_device_path(device).startswith("/dev/") and not providers:
+            elif to_device_path(device).startswith(DEVICE_DIRS) and not providers:
                 yield RequiredDisk(group, device)
             if _may_create_disk(resource):
                 providers.append(resource)

@@ -4,5 +4,5 @@
 engine's state and the node's incarnation, and `config_versions` keeps the history of the configuration files.
 
 `free_space` finds full file systems, and `scsi_reservations` reads the keys that are registered with a shared disk.
-Both are read-only.
+Both are read-only. `block_devices` claims a disk through `claim_helper`, and finds what else holds it.
 """

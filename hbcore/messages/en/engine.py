@@ -649,6 +649,14 @@ MESSAGES: dict[str, str] = {
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
     "alarm-disk-missing": "{device} is missing or unreachable on {node}, so {group} cannot start there",
+    "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}. Run "
+    "`hbctl group stop {group}`, release the disk on {node}, and check the file system before you start the group",
+    "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",
+    "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
+    "disk-holder-mount": "it is mounted on {directory}",
+    "disk-holder-namespace": "it is mounted on {directory} in the mount namespace of process {pid} ({program})",
+    "disk-holder-process": "process {pid} ({program}) has it open",
+    "disk-holder-unknown": "the holder was not found, and may be a process with open files after `umount -l`",
     "alarm-disk-lock": "{node} has no write access to the shared disk, so it cannot start exclusive groups: {error}. "
     "Retrying continuously",
     "disk-fenced": "{node} has lost its reservation key on {disk}, so another node may have fenced it. Rebooting now",

@@ -31,6 +31,8 @@ MESSAGES: dict[str, str] = {
     "group-option-stale-data": "Stale data",
     "help-group-stale-data": "whether a DRBD replica that may be stale is promoted only after a confirmation, or "
     "automatically, which can lose data",
+    "group-option-disk-claim": "Disk claim",
+    "help-group-disk-claim": "whether a standby holds the group's disks, so that mount, fsck and mkfs fail there",
     "group-option-guard": "Guard",
     "help-group-guard": "whether the kernel blocks the addresses of a non-exclusive group when its node's lease "
     "expires. By default, the cluster's setting applies",

@@ -39,6 +39,8 @@ MESSAGES: dict[str, str] = {
     "incident-no-leader": "{group} has no primary",
     "incident-check-failed": "a health check of {group} fails on {node}",
     "incident-standby-check": "a health check of {group} fails on standby {node}",
+    "incident-disk-in-use": "the disk of {group} is also in use on {node}",
+    "incident-disk-not-released": "the disk of {group} is still in use on {node}",
     "incident-stray-copy": "{group} was started on {node} outside the cluster",
     "incident-state-unknown": "the state of {group} is not known on every node",
     "incident-replication": "DRBD replication of {group} is degraded",

@@ -13,4 +13,7 @@ def test_name_of_a_user_mount_cannot_forge_or_break_an_entry(tmp_path: Path) -> 
     (tmp_path / "proc/self/mountinfo").write_text(
         f"20 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw\n21 20 0:40 / {hostile} rw - fuse  rw,user_id=1000\n"
     )
-    assert list(list_mounts(tmp_path)) == [MountEntry("/", "ext4", "/dev/sda1"), MountEntry(hostile, "fuse", "")]
+    assert list(list_mounts(tmp_path)) == [
+        MountEntry("/", "ext4", "/dev/sda1", "8:1"),
+        MountEntry(hostile, "fuse", "", "0:40"),
+    ]

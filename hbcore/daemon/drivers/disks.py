@@ -1,0 +1,294 @@
+"""Let the kernel keep the disk of an exclusive group from being mounted on two nodes (docs/decisions/0060).
+
+`ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
+another node. Neither is a probe: the engine learns nothing from them except that a stop has failed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec import Struct
+
+from hbcore.config.mounts import is_writable_local_mount, iter_boot_mounts, to_device_path
+from hbcore.daemon.monitors.shared_disks import DEVICE_DIRS, is_offline, iter_required_disks
+from hbcore.daemon.tasks import DaemonTasks
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
+from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.state import EngineState
+from hbcore.host import clock
+from hbcore.host.procfs import list_directory, list_mounts, read_text
+from hbcore.host.storage import block_devices
+from hbcore.host.storage.block_devices import BlockDevice, ClaimResult, DiskClaim, find_block_device
+from hbcore.host.timer_alignment import sleep_until_tick
+from hbcore.messages.coded_text import coded
+from hbcore.model.config import SECOND, Resource
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import RUNNING_OUTCOMES, OperationFinished, OperationOutcome
+
+FSTAB = Path("/etc/fstab")
+HELPER_TIMEOUT_S = 5.0  # a helper that takes longer to answer or to exit is stuck on its disk
+RELEASE_RETRY_S = 0.5
+CLAIM_RETRY_S = 5.0
+CLAIM_POLL_INTERVAL_S = 1.0  # short, because a detached disk keeps its kernel name for as long as it is open
+
+
+class BusyDisk(Struct, frozen=True):
+    """A device that is in use although it should not be. `group` is an ID, and `holder` a message."""
+
+    group: str
+    device: str
+    holder: str
+
+
+class StandbyDisk(Struct, frozen=True):
+    """The device, as configured, of a group that runs on another node."""
+
+    group: str
+    device: str
+
+
+def get_protected_device(resource: Resource) -> str:
+    """Return the device, as configured, of a file system that only one node may mount; "" for other resources."""
+    device, _, fstype = resource.filesystem or ("", "", "")
+    return device if fstype != "zfs" and is_writable_local_mount(resource) else ""
+
+
+def _resolve_device(name: str) -> BlockDevice | None:
+    """Return the block device for a mount(8) argument, or None."""
+    path = to_device_path(name)
+    return find_block_device(path) if path.startswith(DEVICE_DIRS) else None
+
+
+async def _describe_holder(device: BlockDevice) -> str:
+    holder = None
+    with suppress(TimeoutError):  # the worker threads may be blocked on another disk
+        holder = await asyncio.wait_for(asyncio.to_thread(block_devices.find_holder, device), HELPER_TIMEOUT_S)
+    if holder is None:
+        return coded("disk-holder-unknown")
+    if not holder.pid:
+        return coded("disk-holder-mount", directory=holder.directory)
+    if not holder.directory:
+        return coded("disk-holder-process", pid=str(holder.pid), program=holder.command)
+    return coded("disk-holder-namespace", directory=holder.directory, pid=str(holder.pid), program=holder.command)
+
+
+class ReleaseCheck:
+    """Verifies that the kernel has released a device after its agent has unmounted it.
+
+    Only a file system that was mounted here is checked, so a start that fails on a busy device fences no node. A link
+    in `directory` records its device until the release, for repeated stops and for the next daemon.
+    """
+
+    def __init__(self, state: EngineState, directory: Path) -> None:
+        self._state = state
+        self._directory = directory
+        self._mounted = {link.name: os.readlink(link) for link in list_directory(directory) if link.is_symlink()}
+        self._busy: dict[str, BusyDisk] = {}  # like `_mounted`, by `Resource.instance_name`
+
+    def list_busy(self) -> list[BusyDisk]:
+        """Return the devices that currently keep a stop from succeeding."""
+        if not self._busy:
+            return []
+        return [
+            BusyDisk(group.name, disk.device, disk.holder)
+            for group in self._state.groups.values()
+            for entry in group.lifecycle.resources
+            if entry.state in (ResourcePhase.STOPPING, ResourcePhase.FAILED)
+            and (disk := self._busy.get(entry.resource.instance_name))
+        ]
+
+    def prepare(self, run: RunOperation) -> None:
+        """Note what is mounted. Call this before an operation."""
+        if not get_protected_device(run.resource):
+            return
+        if run.operation == "start":
+            self._forget(run.resource)
+        elif run.operation == "stop" and _find_mount_source(run.resource):
+            self._remember(run.resource)
+
+    async def verify(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
+        """Return the agent's result, or a failure if the device is still busy at the timeout of a successful stop."""
+        resource = run.resource
+        if not get_protected_device(resource) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
+            return result
+        if run.operation != "stop":
+            if resource.instance_name not in self._mounted:
+                self._remember(resource)
+            return result
+        device = find_block_device(self._mounted.get(resource.instance_name, ""))
+        began_ns = clock.now_ns() - result.duration_ns
+        busy = None
+        if device is not None and not self._is_mounted_on_purpose(device, resource):
+            busy = await self._wait_for_release(run, device, began_ns + run.timeout_ns)
+        if busy is not None:
+            detail = coded("disk-not-released", device=busy.device, holder=busy.holder)
+            return OperationFinished(run.op, OperationOutcome.FAILED, detail, clock.now_ns() - began_ns)
+        self._forget(resource)
+        return result
+
+    async def _wait_for_release(self, run: RunOperation, device: BlockDevice, deadline_ns: int) -> BusyDisk | None:
+        key = run.resource.instance_name
+        is_described = False
+        while True:
+            result = await _test_claim(device, max((deadline_ns - clock.now_ns()) / SECOND, HELPER_TIMEOUT_S))
+            was_busy = result is ClaimResult.UNKNOWN and key in self._busy
+            if result is not ClaimResult.BUSY and not was_busy:
+                return None
+            if not is_described:
+                is_described = True
+                self._busy[key] = BusyDisk(run.group, device.path, await _describe_holder(device))
+            if clock.now_ns() >= deadline_ns:
+                return self._busy[key]
+            await asyncio.sleep(RELEASE_RETRY_S)
+
+    def _is_mounted_on_purpose(self, device: BlockDevice, resource: Resource) -> bool:
+        """True if another resource, which is then checked instead, or fstab has mounted the device somewhere else."""
+        for group in self._state.groups.values():
+            for entry in group.lifecycle.resources:
+                name, _, _ = entry.resource.filesystem or ("", "", "")
+                if not name or not entry.has_run or entry.resource.service_id == resource.service_id:
+                    continue
+                if _resolve_device(self._mounted.get(entry.resource.instance_name, name)) == device:
+                    return True
+        directories = {mount.directory for mount in list_mounts()}
+        boot_mounts = iter_boot_mounts(read_text(FSTAB))
+        return any(directory in directories and _resolve_device(path) == device for path, directory in boot_mounts)
+
+    def _remember(self, resource: Resource) -> None:
+        name = get_protected_device(resource)
+        device = _resolve_device(name)
+        if not name.startswith("/"):  # mount(8) finds a UUID or label even without udev's link, or on another path
+            device = _resolve_device(_find_mount_source(resource)) or device
+        if device is None or self._mounted.get(resource.instance_name) == device.path:
+            return
+        self._forget(resource)
+        self._mounted[resource.instance_name] = device.path
+        with suppress(OSError):  # only the next daemon needs it
+            self._directory.mkdir(mode=0o700, exist_ok=True)
+            (self._directory / resource.instance_name).symlink_to(device.path)
+
+    def _forget(self, resource: Resource) -> None:
+        self._mounted.pop(resource.instance_name, None)
+        self._busy.pop(resource.instance_name, None)
+        with suppress(OSError):
+            (self._directory / resource.instance_name).unlink()
+
+
+def _find_mount_source(resource: Resource) -> str:
+    """Return what is mounted on the resource's directory, or ""."""
+    _, directory, _ = resource.filesystem or ("", "", "")
+    return {mount.directory: mount.source for mount in list_mounts()}.get(os.path.normpath(directory), "")
+
+
+async def _test_claim(device: BlockDevice, timeout_s: float) -> ClaimResult:
+    claim = DiskClaim(device)
+    try:
+        return await asyncio.wait_for(claim.acquire(), timeout_s)
+    except TimeoutError:
+        return ClaimResult.UNKNOWN
+    finally:
+        claim.release()
+        await claim.wait_released(HELPER_TIMEOUT_S)  # DRBD or LVM may be stopped next
+
+
+class StandbyClaims:
+    """Holds the disks of the groups that run on other nodes, so that `mount`, `fsck` and `mkfs` fail on this one."""
+
+    def __init__(self, state: EngineState, tasks: DaemonTasks) -> None:
+        self._state = state
+        self._tasks = tasks
+        self._groups: list[str] = []  # those with disks to protect on this node
+        self._permanent: set[StandbyDisk] = set()  # the disks that no resource creates or removes
+        self._wanted: set[StandbyDisk] = set()
+        self._claims: dict[StandbyDisk, DiskClaim] = {}  # a released one stays until its helper has exited
+        self._busy: dict[StandbyDisk, BusyDisk] = {}
+
+    def list_busy(self) -> list[BusyDisk]:
+        """Return the devices that are in use here while their group runs on another node."""
+        return [busy for busy in self._busy.values() if busy.group in self._state.groups]
+
+    def follow_definitions(self) -> None:
+        """Select the groups to protect. Call this when their active definitions have changed."""
+        node = self._state.node_name
+        groups = [group.definition for group in self._state.groups.values()]
+        self._groups = [
+            group.name
+            for group in groups
+            if group.claims_disks and node in group.prefer and any(map(get_protected_device, group.resources))
+        ]
+        self._permanent = {StandbyDisk(disk.group.name, disk.name) for disk in iter_required_disks(groups, node)}
+
+    def sync(self) -> None:
+        """Begin and end claims. Call this after each step of the engine, before its operations run."""
+        wanted = {disk for name in self._groups for disk in self._iter_standby_disks(self._state.groups[name])}
+        for disk in self._wanted - wanted:
+            self._tasks.stop(repr(disk))
+            self._busy.pop(disk, None)
+            if claim := self._claims.get(disk):
+                claim.release()
+        for disk in wanted - self._wanted:
+            self._tasks.restart(repr(disk), self._protect(disk))
+        self._wanted = wanted
+
+    async def wait_released(self, run: RunOperation) -> None:
+        """Wait until the claims that `sync` has ended cannot disturb the start or stop of a file system."""
+        if run.operation == "status" or run.resource.filesystem is None:
+            return
+        for disk, claim in list(self._claims.items()):
+            if disk.group == run.group:
+                await claim.wait_released(HELPER_TIMEOUT_S)
+        self._claims = {disk: claim for disk, claim in self._claims.items() if claim.is_active}
+
+    def _iter_standby_disks(self, group: Group) -> Iterator[StandbyDisk]:
+        state = self._state
+        if group.frozen or state.maintenance_of(group.name) is not None or state.is_in_maintenance(state.node_name):
+            return
+        if group.phase in ACTIVE_PHASES or not state.active_nodes(group, clock.now_ns()):
+            return
+        mounts = [entry for entry in group.lifecycle.resources if entry.resource.filesystem is not None]
+        if all(entry.state is ResourcePhase.STOPPED for entry in mounts):
+            for entry in mounts:
+                if device := get_protected_device(entry.resource):
+                    yield StandbyDisk(group.name, device)
+
+    async def _protect(self, disk: StandbyDisk) -> None:
+        """Hold the disk whenever that is safe, and otherwise watch for a mount, until canceled."""
+        if previous := self._claims.get(disk):
+            await previous.wait_released(HELPER_TIMEOUT_S)
+        while True:
+            device = _resolve_device(disk.device)
+            result = ClaimResult.UNKNOWN
+            if device is not None and self._may_claim(disk, device) and not self._has_helper(device):
+                result = await self._hold(disk, device)
+            if device is not None and (result is ClaimResult.BUSY or block_devices.is_mounted(device)):
+                self._busy[disk] = BusyDisk(disk.group, disk.device, await _describe_holder(device))
+            else:
+                self._busy.pop(disk, None)
+            await sleep_until_tick(CLAIM_RETRY_S)
+
+    async def _hold(self, disk: StandbyDisk, device: BlockDevice) -> ClaimResult:
+        """Try to claim the device, and keep it for as long as it remains the disk and may be claimed."""
+        claim = self._claims[disk] = DiskClaim(device)
+        try:
+            result = await claim.acquire()
+            if result is ClaimResult.HELD:
+                self._busy.pop(disk, None)
+                while claim.is_active and _resolve_device(disk.device) == device and self._may_claim(disk, device):
+                    await sleep_until_tick(CLAIM_POLL_INTERVAL_S)
+            return result
+        finally:
+            claim.release()
+
+    def _may_claim(self, disk: StandbyDisk, device: BlockDevice) -> bool:
+        sysfs_dir = device.sysfs_dir
+        return disk in self._permanent and block_devices.is_claimable(sysfs_dir) and not is_offline(sysfs_dir)
+
+    def _has_helper(self, device: BlockDevice) -> bool:
+        """True if the device is claimed under another name, or an earlier helper hangs on it."""
+        return any(claim.device.number == device.number and claim.is_active for claim in self._claims.values())

@@ -1,0 +1,181 @@
+"""Claim block devices, and find out what else holds them.
+
+The kernel gives a block device one exclusive holder: a file system that is mounted in any namespace, a stacked device,
+or a process that has opened it with O_EXCL (open(2)). Opening or closing a failed disk can hang, so only a child
+process does that. Everything else here reads /dev, /proc and /sys.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import re
+import stat
+import subprocess
+from contextlib import suppress
+from enum import Enum, auto
+from pathlib import Path
+
+from msgspec import Struct
+
+from hbcore import python_argv
+from hbcore.host.procfs import ROOT, list_directory, list_mounts, list_processes
+
+_PLAIN_DISK = re.compile(r"(sd|vd|xvd|ubd)[a-z]+|nvme\d+n\d+|loop\d+")
+_MULTIPATH_PREFIXES = ("sd", "nvme")  # multipath.conf(5): the other plain disks are blacklisted by default
+_MULTIPATH_DAEMONS = ("sbin/multipathd", "usr/sbin/multipathd")
+_SYSFS_MOUNT_PATTERNS = ("ext4/{}", "xfs/{}", "btrfs/*/devices/{}")  # in /sys/fs
+_EXIT_POLL_INTERVAL_S = 0.005
+
+
+class BlockDevice(Struct, frozen=True):
+    """A device node. A disk that is detached and attached again has another `inode`, even under the same name."""
+
+    path: str
+    number: int
+    inode: int
+
+    @property
+    def sysfs_dir(self) -> Path:
+        return Path(f"/sys/dev/block/{os.major(self.number)}:{os.minor(self.number)}").resolve()
+
+
+class Holder(Struct, frozen=True):
+    """What uses a block device.
+
+    Attributes:
+        directory: Its mount point, or "" if the process has opened the device.
+        pid: That process, or one in the mount's namespace; 0 for a mount in the caller's namespace.
+        command: The name of the process.
+    """
+
+    directory: str = ""
+    pid: int = 0
+    command: str = ""
+
+
+class ClaimResult(Enum):
+    """The result of opening a device with O_EXCL."""
+
+    HELD = auto()
+    BUSY = auto()
+    UNUSABLE = auto()  # any other error, such as for a disk that is gone
+    UNKNOWN = auto()  # the helper did not answer
+
+
+class DiskClaim:
+    """One attempt to hold a block device exclusively. The caller must `release` it, whatever the result."""
+
+    def __init__(self, device: BlockDevice) -> None:
+        self.device = device
+        self._process: subprocess.Popen[bytes] | None = None
+
+    async def acquire(self) -> ClaimResult:
+        """Open the device in a helper process. This takes as long as the disk does, and may be canceled."""
+        try:
+            # Not an asyncio subprocess: its start cannot be canceled without waiting for its exit.
+            self._process = subprocess.Popen(  # noqa: ASYNC220
+                python_argv("hbcore.host.storage.claim_helper", self.device.path),
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL,
+                start_new_session=True,
+            )
+        except OSError:
+            return ClaimResult.UNKNOWN
+        assert self._process.stdout is not None
+        loop = asyncio.get_running_loop()
+        readable = asyncio.Event()
+        with self._process.stdout as pipe:
+            loop.add_reader(pipe, readable.set)
+            try:
+                await readable.wait()
+            finally:
+                loop.remove_reader(pipe)
+            reply = os.read(pipe.fileno(), 16).strip()
+        if not reply.isdigit():
+            return ClaimResult.UNKNOWN
+        return {0: ClaimResult.HELD, errno.EBUSY: ClaimResult.BUSY}.get(int(reply), ClaimResult.UNUSABLE)
+
+    @property
+    def is_active(self) -> bool:
+        """True while the helper exists, and may therefore have the device open."""
+        return self._process is not None and self._process.poll() is None
+
+    def release(self) -> None:
+        """End the helper, without waiting for it."""
+        if self._process is not None:
+            assert self._process.stdin is not None
+            self._process.stdin.close()
+            self._process.kill()
+
+    async def wait_released(self, timeout_s: float) -> None:
+        """Wait until the helper has closed the device, but at most `timeout_s`."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while self.is_active:  # noqa: ASYNC110 - it normally takes one interval
+                    await asyncio.sleep(_EXIT_POLL_INTERVAL_S)
+
+
+def find_block_device(path: str) -> BlockDevice | None:
+    """Return the block device to which `path` leads, or None if it is missing or something else."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    if not stat.S_ISBLK(status.st_mode):
+        return None
+    return BlockDevice(os.path.realpath(path), status.st_rdev, status.st_ino)
+
+
+def is_claimable(sysfs_dir: Path, root: Path = ROOT) -> bool:
+    """True for a plain disk or partition that no other storage layer uses or may want.
+
+    An open volume of LVM, multipath, MD or DRBD cannot be deactivated, and multipath cannot add a claimed path.
+    """
+    disk = sysfs_dir.parent if (sysfs_dir / "partition").exists() else sysfs_dir
+    if not _PLAIN_DISK.fullmatch(disk.name):
+        return False
+    if any(list_directory(disk / "holders")) or any(list_directory(sysfs_dir / "holders")):
+        return False
+    return not (disk.name.startswith(_MULTIPATH_PREFIXES) and any((root / p).exists() for p in _MULTIPATH_DAEMONS))
+
+
+def is_mounted(device: BlockDevice) -> bool:
+    """True if the device is mounted in this namespace or, with ext2 to ext4, XFS and Btrfs, in any."""
+    name = device.sysfs_dir.name
+    is_listed = any(any(Path("/sys/fs").glob(pattern.format(name))) for pattern in _SYSFS_MOUNT_PATTERNS)
+    return is_listed or bool(_find_mount_point(device, "self"))
+
+
+def find_holder(device: BlockDevice) -> Holder | None:
+    """Return a mount of the device in any namespace, or else a process that has it open. This reads all of /proc."""
+    if directory := _find_mount_point(device, "self"):
+        return Holder(directory)
+    processes = list(list_processes())
+    namespaces = set()
+    for pid, command in processes:
+        namespace = _read_link(Path(f"/proc/{pid}/ns/mnt"))
+        if namespace not in namespaces and (directory := _find_mount_point(device, str(pid))):
+            return Holder(directory, pid, command)
+        namespaces.add(namespace)
+    for pid, command in processes:
+        if device.path in map(_read_link, list_directory(Path(f"/proc/{pid}/fd"))):
+            return Holder("", pid, command)
+    return None
+
+
+def _find_mount_point(device: BlockDevice, pid: str) -> str:
+    for mount in list_mounts(pid=pid):
+        is_btrfs_source = mount.fstype == "btrfs" and find_block_device(mount.source) == device  # its number is virtual
+        if is_btrfs_source or mount.device_number == f"{os.major(device.number)}:{os.minor(device.number)}":
+            return mount.directory
+    return ""
+
+
+def _read_link(path: Path) -> str:
+    try:
+        return os.readlink(path)
+    except OSError:
+        return ""

@@ -1,0 +1,158 @@
+"""The kernel enforces one mount: a stop must release the disk, and a standby claims it.
+
+The nodes run Debian's Filesystem agent, each on its own loop device. The kernel's view of those is the judge.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster.database import PAIR, DatabaseCluster
+from tests.support.cluster.harness import VIP
+from tests.support.cluster.queries import alarms, until, wait_event, write_file
+from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk
+
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.timeout(300),
+    pytest.mark.needs("mkfs.ext4", "losetup", "unshare", "/usr/lib/ocf/resource.d/heartbeat/Filesystem"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount"),
+]
+
+DISK = f"/etc/ha.d/{DISK_LINK}"
+MOUNT = f"Filesystem::{DISK}::/srv/data::ext4"
+SHORT_STOP = "resources: {Filesystem: {stop_timeout: 5}}"
+OPEN_EXCLUSIVELY = f"python3 -c 'import os, time; os.open(\"{DISK}\", os.O_EXCL); time.sleep(300)'"
+IN_USE = "alarm-disk-in-use"
+NOT_RELEASED = "alarm-disk-not-released"
+
+
+@contextmanager
+def running_pair(
+    directory: Path, resources: str = MOUNT, options: str = SHORT_STOP, *, fencing: bool = True
+) -> Iterator[tuple[DatabaseCluster, SharedDisk]]:
+    yaml = f"profile: vm\ngroups:\n  {VIP}: {{name: db, failback: manual, {options}}}\n"
+    with SharedDisk(directory) as disk, DatabaseCluster(PAIR, fencing=fencing, yaml=yaml) as c:
+        disk.attach(c)
+        for node in c.nodes:
+            write_file(c.directory(node, "config") / "haresources", f"node1 {VIP}/24 {resources} db\n")
+        c.start()
+        c.wait_serving("node1")
+        yield c, disk
+
+
+def is_claimed(c: DatabaseCluster, node: str) -> bool:
+    """True if a helper has the node's device open. Opening it here would compete with the claim."""
+    return (
+        c.run(node, "sh", "-c", f"for p in $(pgrep -x cat); do [ /proc/$p/fd/3 -ef {DISK} ] && exit; done; false").code
+        == 0
+    )
+
+
+def is_free(device: str) -> bool:
+    try:
+        os.close(os.open(device, os.O_RDONLY | os.O_EXCL))
+    except OSError as error:
+        if error.errno != errno.EBUSY:
+            raise
+        return False
+    return True
+
+
+def start_job(c: DatabaseCluster, node: str, command: str) -> str:
+    """Run a command in the background, and return its PID on the node."""
+    return c.run(node, "sh", "-c", f"setsid {command} </dev/null >/dev/null 2>&1 & echo $!").out.strip()
+
+
+def start_container(c: DatabaseCluster, node: str) -> str:
+    pid = start_job(c, node, "unshare --mount sleep 300")
+    until(lambda: c.run(node, "cat", f"/proc/{pid}/comm").out == "sleep\n")
+    return pid
+
+
+def run_hbctl(c: DatabaseCluster, command: str) -> None:
+    result = c.hbctl("node1", *command.split(), "--yes")
+    assert result.code == 0, result
+
+
+def test_standby_refuses_the_disk_until_an_owner_with_a_container_is_fenced(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, disk):
+        until(lambda: is_claimed(c, "node2"))
+        for command in (f"mount {DISK} /mnt", f"mount -o ro {DISK} /mnt", f"e2fsck -y {DISK}", f"mkfs.ext4 -F {DISK}"):
+            result = c.run("node2", *command.split())
+            assert result.code != 0 and any(word in result.out + result.err for word in ("busy", "in use")), result
+
+        pid = start_container(c, "node1")
+        c.call_api("node1", "act", verb="standby", node="node1")
+        assert f"{pid} (sleep)" in until(lambda: alarms(c, "node1").get(NOT_RELEASED))
+        c.wait_serving("node2")
+        assert (c.fence_count(), disk.double_mounts) == (1, [])
+        assert ": start-failed: " not in c.read_logs("ha-log")
+
+
+@pytest.mark.slow
+def test_claim_ends_in_maintenance_and_with_hbcored_and_an_existing_mount_is_critical(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, disk):
+        until(lambda: is_claimed(c, "node2"))
+        run_hbctl(c, "maintenance on")
+        assert c.run("node2", "mount", "-o", "ro,noload", DISK, "/mnt").code == 0
+        run_hbctl(c, "maintenance off")
+        assert "/mnt" in until(lambda: alarms(c, "node2").get(IN_USE))
+        until(lambda: all(c.hbctl(node, "health").code == 2 for node in c.nodes))
+        c.run("node2", "umount", "/mnt")
+        until(lambda: is_claimed(c, "node2") and IN_USE not in alarms(c, "node2"))
+
+        c.kill("node2", "hbcore")
+        until(lambda: is_free(disk.devices["node2"]))
+        assert (c.starts(), c.fence_count()) == (["node1"], 0)
+
+
+@pytest.mark.slow
+def test_lazily_unmounted_disk_blocks_the_move_even_after_a_crash_of_the_daemon(tmp_path: Path) -> None:
+    with running_pair(tmp_path, fencing=False) as (c, disk):
+        pid = start_job(c, "node1", "env -C /srv/data sleep 300")
+        until(lambda: c.run("node1", "readlink", f"/proc/{pid}/cwd").out == "/srv/data\n")
+        c.run("node1", "umount", "-l", "/srv/data")
+        c.call_api("node1", "act", verb="standby", node="node1")
+        wait_event(c, "node1", "stop-failed")
+        c.kill("node1", "daemon")
+        failures = c.read_logs("ha-log").count(": stop-failed: ")
+        until(lambda: c.read_logs("ha-log").count(": stop-failed: ") > failures, 60)
+        assert disk.mounted_on() == []
+        c.run("node1", "kill", pid)
+        c.wait_serving("node2")
+        assert NOT_RELEASED not in alarms(c, "node1")
+
+
+@pytest.mark.slow
+def test_start_that_fails_on_a_busy_disk_without_a_claim_fences_no_node(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, disk):
+        until(lambda: is_claimed(c, "node2"))
+        run_hbctl(c, "group edit db --disk-claim off")
+        until(lambda: is_free(disk.devices["node2"]))
+        pid = start_job(c, "node2", OPEN_EXCLUSIVELY)
+        until(lambda: c.run("node2", "test", f"/proc/{pid}/fd/3", "-ef", DISK).code == 0)
+        c.call_api("node1", "act", verb="standby", node="node1")
+        failure = wait_event(c, "node2", "start-failed")
+        wait_event(c, "node2", "group-stopped", after=failure["id"])
+        assert ": stop-failed: " not in c.read_logs("ha-log")
+
+
+@pytest.mark.slow
+def test_disk_with_several_mounts_moves_and_its_last_unmount_is_checked(tmp_path: Path) -> None:
+    resources = f"{MOUNT} Filesystem::{DISK}::/srv/again::ext4 Filesystem::/srv/data/lost+found::/srv/bound::none::bind"
+    with running_pair(tmp_path, resources, options="") as (c, disk):
+        run_hbctl(c, "group move db node2")
+        until(lambda: is_claimed(c, "node1"))
+        pid = start_container(c, "node2")
+        c.call_api("node2", "act", verb="standby", node="node2")
+        until(lambda: NOT_RELEASED in alarms(c, "node2"))
+        c.run("node2", "kill", pid)
+        c.wait_serving("node1")
+        assert ": stop-failed: " not in c.read_logs("ha-log") and disk.double_mounts == []
