@@ -21,7 +21,8 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from tests.support.cluster.drbd import DEFAULT_POLICY, NODES, RECOMMENDED_POLICY, DrbdCluster, DrbdSetup
+from tests.support.cluster.drbd import DEFAULT_POLICY, RECOMMENDED_POLICY, DrbdCluster, DrbdSetup
+from tests.support.cluster.guest_pair import NODES
 from tests.support.cluster.uml_agent import receive_all
 from tests.support.cluster.uml_uplink import Server
 from tests.support.paths import ROOT

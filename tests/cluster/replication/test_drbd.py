@@ -18,17 +18,8 @@ from functools import partial
 import pytest
 
 from hbcore.api.analysis.health import ClusterHealth, evaluate_health
-from tests.support.cluster.drbd import (
-    DEFAULT_POLICY,
-    GROUP,
-    INITDEAD_S,
-    NODES,
-    PROGRAMS,
-    RESOURCE,
-    VIP,
-    DrbdCluster,
-    DrbdSetup,
-)
+from tests.support.cluster.drbd import DEFAULT_POLICY, GROUP, PROGRAMS, RESOURCE, DrbdCluster, DrbdSetup
+from tests.support.cluster.guest_pair import INITDEAD_S, NODES, VIP
 from tests.support.cluster.queries import until
 from tests.support.cluster.sql_writer import SqlWriter
 from tests.support.paths import ROOT

@@ -16,7 +16,8 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.requests.drbd import RecoverSplitBrain
 from screens.app import HbApp
 from screens.dialogs.split_brain import SplitBrainDialog
-from tests.support.cluster.drbd import GROUP, NODES, PROGRAMS, RESOURCE, DrbdCluster, DrbdSetup
+from tests.support.cluster.drbd import GROUP, PROGRAMS, RESOURCE, DrbdCluster, DrbdSetup
+from tests.support.cluster.guest_pair import NODES
 from tests.support.cluster.queries import until
 from tests.support.cluster.tutorial_setups import MOUNT_POINT
 from tests.support.tui.memory_cluster import FakeCluster, healthy_status
