@@ -16,6 +16,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.support.cluster.database import TUNNEL_KEY
+from tests.support.cluster.guest_pair import MOUNT_SCRIPT
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD_SOFTDOG, NET, UmlCluster
 
@@ -65,13 +66,6 @@ setsid -w sbd -d /dev/sdb -n $(hostname) -w /dev/watchdog1 watch >/run/host/sbd.
 """
 BLOCK_HEARTBEATS = "for way in INPUT OUTPUT; do iptables-legacy -A $way -p udp --dport 694 -j DROP || exit; done"
 WRITE = "date +%s >>/srv/data/log && sync /srv/data/log && wc -l </srv/data/log"
-MOUNT_SCRIPT = """#!/bin/sh
-case $1 in
-start) mount /dev/sda /srv/data ;;
-stop) ! grep -q /srv/data /proc/mounts || umount /srv/data ;;
-status) if grep -q /srv/data /proc/mounts; then echo running; else echo stopped; fi ;;
-esac
-"""  # Debian's Filesystem agent takes ten seconds in such a guest
 
 
 class Case(NamedTuple):
@@ -104,10 +98,10 @@ def running_cluster(directory: Path, start: str, ha_cf: str = "", fencing: str =
     for node in NAMES[:2]:
         config = directory / node / "ha.d"
         (config / "resource.d").mkdir(parents=True)
-        (config / "resource.d/data").write_text(MOUNT_SCRIPT)
-        (config / "resource.d/data").chmod(0o755)
+        (config / "resource.d/Filesystem").write_text(MOUNT_SCRIPT)
+        (config / "resource.d/Filesystem").chmod(0o755)
         (config / "ha.cf").write_text(HA_CF + ha_cf)
-        (config / "haresources").write_text(f"one {VIP}/24/vec0 data\n")
+        (config / "haresources").write_text(f"one {VIP}/24/vec0 Filesystem::/dev/sda::/srv/data::ext4\n")
         (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\n{fencing}")
         (config / "authkeys").write_text(AUTHKEYS)
         (config / "authkeys").chmod(0o600)
@@ -129,6 +123,7 @@ def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: P
     start = LOAD_SOFTDOG + ATTACH_DISKS + case.first + START
     fencing = f"fencing: {{one: {case.device}, two: {case.device}}}\n"
     with running_cluster(tmp_path, start, case.ha_cf, fencing) as machines:
+        until(lambda: "/dev/sda" in machines.run("two", "readlink /proc/$(pgrep -x cat)/fd/3"), 30)  # the disk claim
         started_at = time.monotonic()
         assert machines.run("one", case.fault) == ""
         machines.wait_served("two", 60)

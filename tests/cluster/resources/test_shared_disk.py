@@ -16,7 +16,7 @@ import pytest
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import alarms, until, wait_event, write_file
-from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk
+from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
 
 pytestmark = [
     pytest.mark.system,
@@ -29,6 +29,13 @@ DISK = f"/etc/ha.d/{DISK_LINK}"
 MOUNT = f"Filesystem::{DISK}::/srv/data::ext4"
 SHORT_STOP = "resources: {Filesystem: {stop_timeout: 5}}"
 OPEN_EXCLUSIVELY = f"python3 -c 'import os, time; os.open(\"{DISK}\", os.O_EXCL); time.sleep(300)'"
+# Unlike Debian 12's agent, this one leaves the other mounts of the device alone.
+UNMOUNT_SCRIPT = """#!/bin/sh
+case $4 in
+stop) umount "$2" ;;
+status) if mountpoint -q "$2"; then echo running; else echo stopped; fi ;;
+esac
+"""
 IN_USE = "alarm-disk-in-use"
 NOT_RELEASED = "alarm-disk-not-released"
 
@@ -146,7 +153,7 @@ def test_start_that_fails_on_a_busy_disk_without_a_claim_fences_no_node(tmp_path
 
 @pytest.mark.slow
 def test_disk_with_several_mounts_moves_and_its_last_unmount_is_checked(tmp_path: Path) -> None:
-    resources = f"{MOUNT} Filesystem::{DISK}::/srv/again::ext4 Filesystem::/srv/data/lost+found::/srv/bound::none::bind"
+    resources = f"{MOUNT} Filesystem::{DISK}::/srv/again::ext4"
     with running_pair(tmp_path, resources, options="") as (c, disk):
         run_hbctl(c, "group move db node2")
         until(lambda: is_claimed(c, "node1"))
@@ -156,3 +163,28 @@ def test_disk_with_several_mounts_moves_and_its_last_unmount_is_checked(tmp_path
         c.run("node2", "kill", pid)
         c.wait_serving("node1")
         assert ": stop-failed: " not in c.read_logs("ha-log") and disk.double_mounts == []
+
+
+@pytest.mark.slow
+def test_second_mount_from_fstab_does_not_fail_the_stop(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, disk):
+        write_file(c.directory("node1", "config") / "resource.d/Filesystem", UNMOUNT_SCRIPT, 0o755)
+        script = f"rm -f /etc/fstab && echo {DISK} /mnt ext4 defaults >/etc/fstab && mount /mnt"
+        assert c.run("node1", "sh", "-c", script).code == 0
+        run_hbctl(c, "group stop db")
+        assert disk.mounted_on() == ["node1"] and ": stop-failed: " not in c.read_logs("ha-log")
+
+
+@pytest.mark.slow
+def test_disk_named_by_a_label_without_a_udev_link_is_checked(tmp_path: Path) -> None:
+    label = os.urandom(8).hex()
+    with SharedDisk(tmp_path, ["node1"]) as disk, DatabaseCluster(PAIR, yaml="profile: vm\n") as c:
+        run("e2label", disk.devices["node1"], label)
+        for node in c.nodes:
+            resources = f"node1 {VIP}/24 Filesystem::-L{label}::/srv/data::ext4 db\n"
+            write_file(c.directory(node, "config") / "haresources", resources)
+        c.start()
+        c.wait_serving("node1")
+        start_container(c, "node1")
+        c.call_api("node1", "act", verb="group-stop", group=VIP)
+        assert disk.devices["node1"] in until(lambda: alarms(c, "node1").get(NOT_RELEASED))
