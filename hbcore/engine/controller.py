@@ -403,6 +403,7 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         group.ownership.record_pass_on(now_ns)
         if state.constraint_index.has_rivals(group.name) and eligibility.is_eligible(state, group, now_ns):
             group.ownership.declined_start = True
+        delayed_takeover.end_reservation(state, group, now_ns)
         _release(state, group, now_ns)
         group.log.add("handed-over", kind="move", to=node, why=reason)
 
@@ -537,6 +538,8 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
         has_successor or reason in FINAL_LOSSES or state.membership.leaving
     )
     if group.is_owner and (release_due or not select_policy(state).OWNS_STOPPED_GROUPS):
+        if reason not in tuple(OwnershipLoss):
+            delayed_takeover.end_reservation(state, group, now_ns)
         _release(state, group, now_ns)
 
 

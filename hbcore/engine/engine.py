@@ -22,7 +22,16 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import clearance, eligibility, fencing, forced_quorum, health, ownership_transfer, replication
+from hbcore.engine.policy import (
+    clearance,
+    delayed_takeover,
+    eligibility,
+    fencing,
+    forced_quorum,
+    health,
+    ownership_transfer,
+    replication,
+)
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import cache_placement
 from hbcore.engine.policy.two_node_table import PeerState
@@ -452,11 +461,12 @@ class Engine:
             max(group.election.after_seq, group.maintenance_seq, group.definition_seq)
             for group in state.groups.values()
         ]
-        # Maintenance, and votes for exclusive groups, need a working disk, so each report repeats a failed write.
+        # Maintenance, reservations and votes for exclusive groups need the disk, so each report repeats a failed write.
         retry = (
             state.failed_seq == state.persist_seq > state.durable_seq
             and any(
-                (state.uses_majority and group.exclusive) or group.maintenance_seq > state.durable_seq
+                (state.uses_majority and group.exclusive)
+                or max(group.maintenance_seq, group.election.reservation_seq) > state.durable_seq
                 for group in state.groups.values()
             )
             and now_ns >= self._next_report_ns()
@@ -465,6 +475,8 @@ class Engine:
             self._stored = stored
             state.persist_seq += 1
             out.append(PersistState(state.persist_seq, stored))
+        if state.uses_majority:
+            delayed_takeover.note_state_write(state)
         for ownership in ownerships:
             ownership.unblock_release(self._completed_persist_seq, now_ns)
 
@@ -677,7 +689,7 @@ class Engine:
         """During a shutdown, emit `Shutdown` once every group is stopped and released, or blocked by a failed stop.
 
         The shutdown is reported as clean only if no group is blocked. It also waits for the hooks, and briefly for the
-        peer to promote its DRBD replicas.
+        peer to promote its DRBD replicas or to hear that a reservation has ended.
         """
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
@@ -691,6 +703,7 @@ class Engine:
             or group.ownership.release_after_seq
             or group.is_owner
             or eligibility.is_peer_starting(state, group, now_ns)
+            or delayed_takeover.must_delay_shutdown(state, group, now_ns)
             for group in groups
         ):
             return

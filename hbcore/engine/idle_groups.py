@@ -71,8 +71,8 @@ def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> boo
         return False
     if now_ns < max(membership.abstain_until_ns, election.hold_off_until_ns):
         return False
-    if election.after_seq > state.durable_seq:
-        return False  # the vote is not on disk yet, so it has not been announced
+    if max(election.after_seq, election.reservation_seq) > state.durable_seq:
+        return False  # the vote or reservation is not on disk yet, so it has not been announced
     two_way_peers = [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
     if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers):
         return False

@@ -15,7 +15,7 @@ from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import eligibility, replication
+from hbcore.engine.policy import delayed_takeover, eligibility, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
@@ -144,6 +144,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.unresolved,
             entry.stays_up,
             entry.faulty,
+            entry.reservation_unsaved,
         )
         for entry in report.groups
     ]
@@ -179,6 +180,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         holders_silent=_are_holders_silent(state, group, now_ns),
         stays_up=group.stays_up,
         faulty=bool(group.fault_since_ns),
+        reservation_unsaved=delayed_takeover.is_reservation_unsaved(state, group),
     )
 
 

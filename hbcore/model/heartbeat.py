@@ -149,7 +149,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 37 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 36 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions, or NOT_APPLIED.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -171,6 +171,7 @@ class GroupReport(Struct, frozen=True):
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
         faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.
+        reservation_unsaved: The sender has a "reserved" override for the group that is not on its disk yet.
     """
 
     group: int
@@ -195,6 +196,7 @@ class GroupReport(Struct, frozen=True):
     holders_silent: bool = False
     stays_up: bool = False
     faulty: bool = False
+    reservation_unsaved: bool = False
 
     @property
     def is_blocked(self) -> bool:
@@ -235,7 +237,7 @@ class Override(Struct, frozen=True):
         no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
         no-sbd    node     "on" while the node reports that sbd is not running on it
-        reserved  group    the only node that may currently run it
+        reserved  group    the only node that may start it (see `hbcore.engine.policy.delayed_takeover`)
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
         maint     node     "on" while the node is in maintenance
         outdate   volume   a request to outdate a DRBD replica, or its answer (see `hbcore.engine.policy.replication`)

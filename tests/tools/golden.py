@@ -73,12 +73,12 @@ GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
     GroupReport(2, OwnershipState.CLAIMS, 12, 22, False, GroupRunState.STARTING, True, Connectivity.OK, 1),
     GroupReport(
-        3, OwnershipState.HOLDS, 2**36, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
+        3, OwnershipState.HOLDS, 2**34, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
     ),
     GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
     GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED),
     GroupReport(6, OwnershipState.HOLDS, 16, 26, True, GroupRunState.BLOCKED),
-    GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN, faulty=True),
+    GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN, faulty=True, reservation_unsaved=True),
 )
 INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\0\0\0\2", "2001:db8::1"))
 HEARTBEAT = Heartbeat(

@@ -1,66 +1,173 @@
 """Delayed and manual takeover (`failover` in hbcore.yaml).
 
-When the owner of such a group is lost, the group is reserved for it until the delay has passed or an operator starts
-the takeover. The reservation is an override that names the only node allowed to run the group, so it survives restarts
-and reaches nodes that join later. The code that claims groups sees it as an ordinary blocker.
+Such a group is reserved for its owner. The reservation is an override that names the only node allowed to start the
+group, so it survives restarts and reaches nodes that join later. Its author tells what it means:
+
+- The node that it names writes it before each start, and withdraws it when it gives the group up of its own accord. A
+  pair omits this, because the stored ownership of either node identifies the owner.
+- Another node writes it once the owner is lost. A delay counts from then.
+- An operator writes it with `hbctl group start`, which approves the takeover.
+
+With voting, a node relies on its copy only while a majority reports the same overrides (docs/decisions/0021).
 """
 
 from __future__ import annotations
 
-from hbcore.engine.groups.group import Group
-from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import EngineState
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from hbcore.model.heartbeat import OwnershipState
+from msgspec.structs import replace
 
-RESERVED_OVERRIDE = "reserved"
-# Wait before reserving: if only this node has lost contact with the owner, the group is still running.
-RESERVE_AFTER_DEADTIMES = 2
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import REACHABLE_STATES, EngineState
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from hbcore.model.heartbeat import GroupReport, GroupRunState, Override, OwnershipState
+
+# Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
+CONFIRM_LOSS_DEADTIMES = 2
 
 
 def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
-    """Hold back a delayed or manual takeover by reserving the group for its lost owner.
-
-    This also updates `group.takeover_delayed`. The next owner clears the reservation for the whole cluster.
-    """
-    reserved_for = state.overrides.value(RESERVED_OVERRIDE, group.name)
-    if group.is_owner or not group.definition.takeover_delay_ns:
+    """Keep the group's reservation current, and set `group.takeover_delayed` if this node has to wait."""
+    owner = find_awaited_owner(state, group, now_ns)
+    # In a pair, an owner that was cut off releases the group. That makes its peer the owner, but approves no start.
+    if group.is_owner and not (owner and group.phase is GroupPhase.IDLE):
         group.takeover_delayed = False
-        if reserved_for:
-            state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+        _update_as_owner(state, group, now_ns)
         return
-    lost_owner = find_lost_owner(state, group, now_ns)
-    end_s = reservation_end_s(state, group)
-    group.takeover_delayed = (
-        reserved_for != state.node_name and bool(reserved_for or lost_owner) and not 0 < end_s <= state.unix_s(now_ns)
-    )
-    if lost_owner and not reserved_for and _is_loss_confirmed(state, group, lost_owner, now_ns):
-        state.overrides.put(RESERVED_OVERRIDE, group.name, lost_owner, now_s=state.unix_s(now_ns), by=state.node_name)
-        group.log.add("takeover-delayed", "error", "failure", peer=lost_owner)
+    group.takeover_delayed = bool(owner) and _is_takeover_delayed(state, group, owner, now_ns)
+    if group.takeover_delayed and _is_loss_confirmed(state, group, owner, now_ns):
+        _record_loss(state, group, owner, now_ns)
 
 
-def is_reservation_unknown(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the daemon started too recently to know whether the group is reserved for a lost owner.
+def _get_reservation(state: EngineState, group: Group) -> Override | None:
+    reservation = state.overrides.get(RESERVED_OVERRIDE, group.name)
+    return reservation if reservation is not None and reservation.value else None
 
-    A new daemon does not know the previous owner. A peer that does know needs time to create the reservation.
+
+# -- The owner ---------------------------------------------------------------------------------------------------------
+
+
+def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
+    """Reserve the group for this node, which has been elected. Return True once a majority has that on disk.
+
+    A group with automatic failover needs no reservation. Each election writes a new one, to outrank whatever an absent
+    node has written but not replicated.
     """
-    if not group.definition.takeover_delay_ns or state.overrides.value(RESERVED_OVERRIDE, group.name):
+    if not group.definition.takeover_delay_ns:
+        return True
+    if find_awaited_owner(state, group, now_ns) or not _is_backed_by_majority(state, group, now_ns):
         return False
-    started_ns = max(peer.created_ns for peer in state.peers.values())
-    return now_ns - started_ns < (RESERVE_AFTER_DEADTIMES + 1) * state.lease.deadtime_ns
+    if not _has_reserved(state, group, since_s=state.unix_s(group.election.since_ns)):
+        _reserve(state, group, state.node_name, now_ns)
+        return False
+    copies = sum(not report.reservation_unsaved for report in _list_agreeing_reports(state, group, now_ns))
+    if not is_reservation_unsaved(state, group):
+        copies += 1
+    return copies >= state.majority
+
+
+def end_reservation(state: EngineState, group: Group, now_ns: int) -> None:
+    """Let any node start a stopped group that this node gives up of its own accord."""
+    if state.overrides.value(RESERVED_OVERRIDE, group.name) == state.node_name:
+        state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def must_delay_shutdown(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True while a peer may not have heard that the reservation has ended, for at most the grace period."""
+    if not state.uses_majority or not group.definition.takeover_delay_ns:
+        return False
+    return now_ns - group.lifecycle.since_ns < state.lease.grace_ns and not state.has_same_overrides(now_ns)
+
+
+def _update_as_owner(state: EngineState, group: Group, now_ns: int) -> None:
+    """Reserve a group that is already running, as after an edit or a maintenance, or remove a needless reservation.
+
+    Only the owner removes one. Another node may merely lack the version that has made the failover manual.
+    """
+    if not state.uses_majority or not group.definition.takeover_delay_ns:
+        state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+    elif not _has_reserved(state, group) and _is_backed_by_majority(state, group, now_ns):
+        _reserve(state, group, state.node_name, now_ns)
+
+
+def _has_reserved(state: EngineState, group: Group, since_s: int = 0) -> bool:
+    """True if this node has reserved the group for itself, at or after the Unix time `since_s`."""
+    reservation = _get_reservation(state, group)
+    if reservation is None:
+        return False
+    return reservation.value == reservation.by == state.node_name and reservation.at_s >= since_s
+
+
+def _reserve(state: EngineState, group: Group, node: str, now_ns: int) -> None:
+    state.overrides.put(RESERVED_OVERRIDE, group.name, node, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+# -- Agreement of a majority -------------------------------------------------------------------------------------------
+
+
+def is_reservation_current(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node cannot have missed a reservation that a majority has stored, or the group needs none."""
+    if not state.uses_majority or not group.definition.takeover_delay_ns:
+        return True
+    return 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
+
+
+def is_reservation_unsaved(state: EngineState, group: Group) -> bool:
+    """True if the group's reservation is not on this node's disk yet. Always False in two-node mode."""
+    reservation = _get_reservation(state, group)
+    if reservation is None or not state.uses_majority:
+        return False
+    return reservation != group.election.written_reservation or group.election.reservation_seq > state.durable_seq
+
+
+def note_state_write(state: EngineState) -> None:
+    """Record that the latest state write contains the current reservations."""
+    for group in state.groups.values():
+        reservation = _get_reservation(state, group)
+        if reservation != group.election.written_reservation:
+            group.election.written_reservation = reservation
+            group.election.reservation_seq = state.persist_seq
+
+
+def _is_backed_by_majority(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a majority votes for this node, and has the same overrides."""
+    vote = state.encode_vote(state.node_name)
+    return 1 + sum(report.vote == vote for report in _list_agreeing_reports(state, group, now_ns)) >= state.majority
+
+
+def _list_agreeing_reports(state: EngineState, group: Group, now_ns: int) -> list[GroupReport]:
+    """Return the reports of the peers that have had exactly this node's overrides within the last lease time."""
+    return [
+        report
+        for peer in state.peers.values()
+        if now_ns - peer.report_as_of_ns < state.lease.lease_ns
+        and peer.report.overrides_digest == state.overrides.digest()
+        and (report := peer.group_report(group.wire_id)) is not None
+    ]
+
+
+# -- The other nodes ---------------------------------------------------------------------------------------------------
+
+
+def find_awaited_owner(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the other node that alone may start the group; "" if this node may start it."""
+    if not group.definition.takeover_delay_ns or 0 < reservation_end_s(state, group) <= state.unix_s(now_ns):
+        return ""
+    owner = state.overrides.value(RESERVED_OVERRIDE, group.name) or find_lost_owner(state, group, now_ns)
+    return "" if owner == state.node_name else owner
 
 
 def reservation_end_s(state: EngineState, group: Group) -> int:
     """Return the Unix time until which the group is reserved for its lost owner.
 
-    The result is 0 if there is no reservation, or if the takeover is manual and the reservation has no end.
+    The result is 0 if no loss has been recorded, or if the takeover is manual and the reservation has no end.
     """
-    reservation, delay_ns = state.overrides.get(RESERVED_OVERRIDE, group.name), group.definition.takeover_delay_ns
-    return (
-        reservation.at_s + delay_ns // SECOND
-        if reservation is not None and reservation.value and delay_ns != MANUAL_TAKEOVER
-        else 0
-    )
+    reservation = _get_reservation(state, group)
+    delay_ns = group.definition.takeover_delay_ns
+    if reservation is None or reservation.by == reservation.value or delay_ns == MANUAL_TAKEOVER:
+        return 0
+    return reservation.at_s + delay_ns // SECOND
 
 
 def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
@@ -81,12 +188,43 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
     return ""
 
 
-def _is_loss_confirmed(state: EngineState, group: Group, owner: str, now_ns: int) -> bool:
-    """True if no node has run the group for `RESERVE_AFTER_DEADTIMES` deadtimes."""
-    peer = state.peers[owner]
-    # A vote for an exclusive group does not expire, so such a group never counts as unclaimed.
-    votes_for_owner = state.uses_majority and group.election.vote == owner
-    since_ns = group.election.unclaimed_since_ns if state.uses_majority and not votes_for_owner else peer.lost_at_ns()
-    if votes_for_owner and not state.is_lost_to_majority(peer, now_ns):
+def _is_takeover_delayed(state: EngineState, group: Group, owner: str, now_ns: int) -> bool:
+    """True unless `owner`, for which the group is reserved, is live and holds it, so that it could hand it over."""
+    peer = state.peers.get(owner)
+    if not state.uses_majority or peer is None or peer.state(now_ns) not in REACHABLE_STATES:
+        return True
+    report = peer.group_report(group.wire_id)
+    if report is not None and report.ownership is OwnershipState.HOLDS:
         return False
-    return since_ns > 0 and now_ns - since_ns >= RESERVE_AFTER_DEADTIMES * state.lease.deadtime_ns
+    is_acquiring = report is None or report.ownership is OwnershipState.CLAIMS or report.state is GroupRunState.UNKNOWN
+    if is_acquiring or peer.report.overrides_digest != state.overrides.digest():
+        return group.takeover_delayed  # a planned move does not begin a wait, and a reboot does not end one
+    return True
+
+
+def _is_loss_confirmed(state: EngineState, group: Group, owner: str, now_ns: int) -> bool:
+    """True if no node has run the group for `CONFIRM_LOSS_DEADTIMES` deadtimes."""
+    if not state.uses_majority:
+        since_ns = state.peer.lost_at_ns()
+    elif group.election.vote != owner:
+        since_ns = group.election.unclaimed_since_ns
+    elif state.is_lost_to_majority(state.peers[owner], now_ns):
+        since_ns = state.peers[owner].lost_at_ns()  # a vote for an exclusive group does not expire
+    else:
+        return False
+    return since_ns > 0 and now_ns - since_ns >= CONFIRM_LOSS_DEADTIMES * state.lease.deadtime_ns
+
+
+def _record_loss(state: EngineState, group: Group, owner: str, now_ns: int) -> None:
+    """Date the reservation, unless another node or an operator has done so."""
+    if not is_reservation_current(state, group, now_ns):
+        return
+    reservation = _get_reservation(state, group)
+    if reservation is None:
+        _reserve(state, group, owner, now_ns)
+    elif reservation.by == owner:
+        version = reservation.version + 1  # the lowest, so that a simultaneous command or start outranks it
+        state.overrides.merge([replace(reservation, version=version, at_s=state.unix_s(now_ns), by=state.node_name)])
+    else:
+        return
+    group.log.add("takeover-delayed", "error", "failure", peer=owner)

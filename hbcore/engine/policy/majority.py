@@ -17,8 +17,7 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipL
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import eligibility
-from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
+from hbcore.engine.policy import delayed_takeover, eligibility
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
@@ -340,6 +339,9 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
+    if not delayed_takeover.is_reservation_current(state, group, now_ns):
+        election.unclaimed_since_ns = 0
+        return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
     # The target's head start begins with the check result, the operator's start, the start of a prerequisite, or the
     # end of the rollout.
@@ -353,7 +355,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         blocker
         or state.nodes_not_stopped(group, now_ns)
         or (now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns))
-        or is_reservation_unknown(state, group, now_ns)
+        or delayed_takeover.find_awaited_owner(state, group, now_ns)
         or _may_owner_reappear(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
@@ -373,7 +375,7 @@ def _may_owner_reappear(state: EngineState, group: Group, now_ns: int) -> bool:
     otherwise take the group from an owner whose services still run.
     """
     has_new_quorum = now_ns - state.membership.observing_since_ns < state.lease.deadtime_ns
-    return group.gated and has_new_quorum and bool(find_lost_owner(state, group, now_ns))
+    return group.gated and has_new_quorum and bool(delayed_takeover.find_lost_owner(state, group, now_ns))
 
 
 def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
@@ -417,8 +419,8 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     election = group.election
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
-    if election.elected_ns and may_own and (not group.exclusive or not group.takeover_delayed):
-        if lost_owner := find_lost_owner(state, group, now_ns):
+    if election.elected_ns and may_own and delayed_takeover.reserve_for_start(state, group, now_ns):
+        if lost_owner := delayed_takeover.find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
@@ -433,6 +435,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if (
         higher_ranked
         or _has_claim_timed_out(state, group, now_ns)
+        or delayed_takeover.find_awaited_owner(state, group, now_ns)
         or eligibility.find_local_blocker(state, group, now_ns)
     ):
         election.withdraw()
@@ -444,11 +447,13 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
 
     A vote for an exclusive group appears only once it is on disk. Such a claim therefore remains for as long as the
     nodes that have not voted could still complete its majority: a retry would only queue more writes on a slow disk.
+    The same applies to a group whose reservation must be stored.
     """
     waited_ns = now_ns - group.election.since_ns
     if waited_ns < CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns:
         return False
-    if not group.exclusive or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
+    needs_disk = group.exclusive or group.definition.takeover_delay_ns
+    if not needs_disk or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
         return True
     return _count_attainable_votes(state, group, now_ns) < state.majority
 

@@ -73,8 +73,10 @@ _REPLICAS_PROTECTED, _REPLICAS_BLOCKED, _REPLICAS_CONNECTED = 0x10, 0x20, 0x40
 _STRAY, _UNRESOLVED = 0x80, 0x100
 _HOLDERS_SILENT = 0x200
 _EPOCH_SHIFT = 10
-_FAULTY = 1 << 47  # rarely set, so as the highest bit it does not lengthen the usual varint
-_MAX_EPOCH = (_FAULTY - 1) >> _EPOCH_SHIFT
+# These are rarely set, so as the highest bits they do not lengthen the usual varint.
+_FAULTY = 1 << 47
+_RESERVATION_UNSAVED = 1 << 46
+_MAX_EPOCH = (_RESERVATION_UNSAVED - 1) >> _EPOCH_SHIFT
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
@@ -157,6 +159,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
     flags |= _HOLDERS_SILENT * report.holders_silent | _FAULTY * report.faulty
+    flags |= _RESERVATION_UNSAVED * report.reservation_unsaved
     return clamp(report.epoch, _MAX_EPOCH) << _EPOCH_SHIFT | flags
 
 
@@ -257,6 +260,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         unresolved=bool(packed_epoch & _UNRESOLVED),
         holders_silent=bool(packed_epoch & _HOLDERS_SILENT),
         faulty=bool(packed_epoch & _FAULTY),
+        reservation_unsaved=bool(packed_epoch & _RESERVATION_UNSAVED),
     )
 
 

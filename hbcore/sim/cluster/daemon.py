@@ -175,6 +175,7 @@ class SimDaemon:
         """Plan and submit an operator command. Return the refusal code, or "" if it was accepted."""
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
+            self.machine.world.checker.manual_failover.on_command(command)
             self._command_id += 1
             self.send_events(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         return plan.refused
@@ -187,6 +188,7 @@ class SimDaemon:
         events = tuple(self.event_queue)
         self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
+        machine.world.checker.manual_failover.on_step(machine, effects)
         machine.world.checker.on_step(machine, self.engine, effects)
         machine.world.checker.start_order.on_step(machine, self.engine, effects)
         crash_index = _find_crash_index(machine.crash_point, effects)

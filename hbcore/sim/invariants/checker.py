@@ -11,6 +11,7 @@
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     D   DRBD loses no acknowledged write (see `replication`).
     O   A service starts after its predecessors, and a group is idle only after its last stop (see `start_order`).
+    M   A group with manual failover is not taken over without a command (see `manual_failover`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 
@@ -39,6 +40,7 @@ from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
 from hbcore.sim.invariants.liveness import should_serve
+from hbcore.sim.invariants.manual_failover import ManualFailoverChecker
 from hbcore.sim.invariants.ordering import OrderingChecker
 from hbcore.sim.invariants.outages import OutageTracker
 from hbcore.sim.invariants.replication import ReplicationChecker
@@ -105,11 +107,13 @@ class InvariantChecker:
     _paused_ns: dict[int, int] = field(default_factory=dict)  # by machine, when it was last seen paused
     _is_owner: dict[tuple[int, str], bool] = field(default_factory=dict)
 
+    manual_failover: ManualFailoverChecker = field(init=False)
     ordering: OrderingChecker = field(init=False)
     replication: ReplicationChecker = field(init=False)
     start_order: StartOrderChecker = field(init=False)
 
     def __post_init__(self) -> None:
+        self.manual_failover = ManualFailoverChecker(self._record_violation)
         self.ordering = OrderingChecker(self._record_violation)
         self.replication = ReplicationChecker(self._record_violation)
         self.start_order = StartOrderChecker(self._record_violation)

@@ -27,13 +27,17 @@ from tests.support.sim.configs import (
 )
 
 
-def draw_plan(seed: int, size: int = 0) -> RunPlan:
-    """Draw a cluster and its faults from the seed. `size` overrides the number of nodes."""
+def draw_plan(seed: int, size: int = 0, *, manual: bool = False) -> RunPlan:
+    """Draw a cluster and its faults from the seed. `size` overrides the number of nodes.
+
+    With `manual`, and for some seeds without it, failover is manual and the faults include a blackout.
+    """
     rng = RandomStream(seed, "many")
     nodes = size or int(rng.uniform(3, 8))
     groups = int(rng.uniform(1, 4))
     config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
-    if RandomStream(seed, "takeover").chance(0.1):
+    manual = manual or RandomStream(seed, "takeover").chance(0.1)
+    if manual:
         config = with_takeover_delay(config)
     fencing_rng = RandomStream(seed, "proof")  # what proves that a silent node has stopped its exclusive groups
     if fencing_rng.chance(0.7):
@@ -50,7 +54,15 @@ def draw_plan(seed: int, size: int = 0) -> RunPlan:
         node = pause_rng.choice(range(nodes))
         pause = FaultSpec(pause_rng.duration_ns(2_000, 14_000), "pause", node, "", pause_rng.duration_ns(10, 3_000))
         plan = replace(plan, faults=tuple(sorted((*plan.faults, pause), key=lambda fault: fault.at_ns)))
-    return plan
+    return add_blackout(plan) if manual else plan
+
+
+def add_blackout(plan: RunPlan) -> RunPlan:
+    """Add a simultaneous power loss of all nodes, after which they boot in any order."""
+    rng = RandomStream(plan.seed, "blackout")
+    at_ns = rng.duration_ns(5_000, 10_000)
+    losses = (FaultSpec(at_ns, "power", node, "", rng.duration_ns(50, 5_000)) for node in range(len(plan.config.nodes)))
+    return replace(plan, faults=tuple(sorted((*plan.faults, *losses), key=lambda fault: fault.at_ns)))
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:

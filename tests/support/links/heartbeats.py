@@ -61,13 +61,14 @@ def largest_heartbeat() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
-        2**37 - 1,
+        2**36 - 1,
         2**32 - 1,
         True,
         GroupRunState.UNKNOWN,
         True,
         Connectivity.SUSPENDED,
         faulty=True,
+        reservation_unsaved=True,
     )
     interface = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
     n = 2**63 - 1

@@ -123,7 +123,9 @@ def test_majority_waits_for_a_start_command_from_any_node() -> None:
     assert sim.node(2).run_command("standby", "node2") == ""
     sim.run(1)
     assert sim.owners() == ["node3"], "a planned move must not wait, although the first owner is still lost"
-    assert all(machine.engine.state.overrides.max_version < 10 for machine in sim.world.machines if machine.engine)
+    stored = sim.node(3).kernel.stored.overrides
+    sim.run(2)
+    assert sim.node(3).kernel.stored.overrides == stored, "the nodes must not keep rewriting the reservation"
 
 
 def test_majority_gives_the_waiting_group_to_its_returning_owner() -> None:

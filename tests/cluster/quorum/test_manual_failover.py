@@ -1,0 +1,83 @@
+"""`failover: manual` through a blackout, with real daemons and fencing. The database's ledger gives the verdict."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import permutations
+
+import pytest
+
+from tests.support.cluster.database import (
+    LONGEST_TAKEOVER_S,
+    PAIR_WITH_WITNESS,
+    THREE_NODES,
+    TOPOLOGIES,
+    DatabaseCluster,
+    Topology,
+)
+from tests.support.cluster.harness import VIP
+from tests.support.cluster.queries import until
+
+BOOT_INTERVAL_S = 3  # enough for the first two nodes to hold an election
+
+
+@contextmanager
+def start_on_node2(topology: Topology) -> Iterator[DatabaseCluster]:
+    """Yield a cluster whose database has moved from its preferred node to node2."""
+    with DatabaseCluster(topology, yaml=f"groups:\n  {VIP}: {{failover: manual, failback: manual}}\n") as c:
+        for node in c.nodes:
+            c.configure(node, "boot-seconds", 0)
+        c.start()
+        c.wait_serving("node1")
+        c.wait_healthy()
+        for command in ("standby", "online"):
+            result = c.hbctl("node1", command, "node1", "--yes")
+            assert result.code == 0, result
+        c.wait_serving("node2")
+        yield c
+
+
+def black_out(c: DatabaseCluster, boot_order: tuple[str, ...]) -> None:
+    for node in sorted(c.nodes, key=lambda node: node == "node2"):  # no node may witness the loss of the owner
+        c.power_off(node)
+    for node in boot_order:
+        c.power_on(node)
+        time.sleep(BOOT_INTERVAL_S)
+
+
+@pytest.mark.system
+def test_database_waits_for_its_owner_that_boots_last() -> None:
+    with start_on_node2(PAIR_WITH_WITNESS) as c:
+        black_out(c, ("node1", "node3", "node2"))
+        until(c.sole_writer, 90)
+        assert c.starts() == ["node1", "node2", "node2"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
+def test_database_returns_to_its_owner_in_any_boot_order(topology: Topology) -> None:
+    with start_on_node2(topology) as c:
+        for order in permutations(c.nodes):
+            starts = c.starts()
+            black_out(c, order)
+            until(c.sole_writer, 90)
+            c.wait_healthy()
+            assert c.starts() == [*starts, "node2"], order
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name)
+def test_database_of_a_missing_owner_waits_for_a_command(topology: Topology) -> None:
+    with start_on_node2(topology) as c:
+        black_out(c, ("node1", "node3"))
+        until(lambda: "peer-not-seen" in c.read_logs("ha-log", ["node1"]), 60)
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert (c.starts(), c.fence_count()) == (["node1", "node2"], 0)
+        health = c.hbctl("node1", "health")
+        assert health.code == 2
+        assert f"hbctl group start {VIP}" in c.hbctl("node1", "status").out
+        result = c.hbctl("node3", "group", "start", VIP, "--yes")
+        assert result.code == 0, result
+        c.wait_serving("node1")

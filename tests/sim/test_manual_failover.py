@@ -1,0 +1,176 @@
+"""Manual and delayed failover through blackouts. Every run also checks invariant M."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
+from hbcore.model.heartbeat import MAX_OVERRIDES, Override
+from hbcore.sim import faults
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.majority_scenario import run_majority_plan
+from tests.sim.scenarios import random_cluster
+from tests.support.engine.majority import MajoritySim, boot
+from tests.support.engine.state_cache import cached_state
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
+
+WEB = "httpd0"
+DATABASE = "mysqld0"
+TOPOLOGIES = {"pair": (2, 0), "witness": (3, 1), "three": (3, 0)}  # nodes, and witnesses among them
+BOOT_ORDERS = [(name, order) for name, (nodes, _) in TOPOLOGIES.items() for order in permutations(range(1, nodes + 1))]
+
+
+@cached_state
+def start_on_node2(topology: str, group: str, delay_ns: int) -> MajoritySim:
+    """Return a cluster with fencing in which node2 runs the group, although node1 is preferred."""
+    nodes, witnesses = TOPOLOGIES[topology]
+    config = build_cluster(nodes, witnesses=witnesses, exclusive_groups=int(group == DATABASE))
+    config = replace(config, groups=(replace(config.groups[0], failback=False),))
+    sim = MajoritySim(with_takeover_delay(with_fence_devices(with_ping_node(config)), delay_ns))
+    for verb in ("standby", "online"):
+        assert sim.node(1).run_command(verb, "node1") == ""
+        sim.run(1.5)
+    assert sim.owners(group) == ["node2"]
+    return sim
+
+
+def black_out(sim: MajoritySim) -> None:
+    for machine in sim.world.machines:
+        machine.power_off()
+    sim.run(1)
+
+
+def add_overrides(sim: MajoritySim) -> None:
+    """Give all nodes so many overrides that the replication of a change takes up to 20 heartbeats."""
+    for machine in sim.world.machines:
+        assert machine.engine is not None
+        machine.engine.state.overrides.merge(Override("run", f"old{n}", "", 1) for n in range(20 * MAX_OVERRIDES))
+    sim.run(0.5)
+
+
+@pytest.mark.parametrize(
+    ("group", "interval_s"),
+    [
+        pytest.param(DATABASE, 1, marks=pytest.mark.system),
+        pytest.param(WEB, 2, marks=pytest.mark.slow),
+        *(pytest.param(group, gap_s, marks=pytest.mark.slow) for group in (WEB, DATABASE) for gap_s in (0.01, 30)),
+    ],
+)
+@pytest.mark.parametrize(("topology", "order"), BOOT_ORDERS, ids=str)
+def test_group_returns_to_its_owner_in_any_boot_order(
+    topology: str, order: tuple[int, ...], group: str, interval_s: float
+) -> None:
+    sim = start_on_node2(topology, group, MANUAL_TAKEOVER)
+    black_out(sim)
+    for number in order:
+        if not sim.node(number).powered:  # fencing may have powered it on
+            sim.node(number).boot()
+        sim.run(interval_s)
+    sim.run(2)
+    assert sim.owners(group) == ["node2"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("group", [WEB, DATABASE])
+@pytest.mark.parametrize("topology", ["witness", "three"])
+def test_group_of_a_missing_owner_waits_for_a_command(topology: str, group: str) -> None:
+    sim = start_on_node2(topology, group, MANUAL_TAKEOVER)
+    black_out(sim)
+    sim.node(2).can_boot = False
+    boot(sim, 1, 3)
+    sim.run(25)
+    assert sim.owners(group) == []
+    assert sim.node(3).run_command("group-start", "", group) == ""
+    sim.run(5)
+    assert sim.owners(group) == ["node1"]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("group", [WEB, DATABASE])
+def test_pair_returns_the_group_to_an_owner_that_was_cut_off(group: str) -> None:
+    sim = start_on_node2("pair", group, MANUAL_TAKEOVER)
+    faults.inject(sim.world, FaultSpec(0, "interface", 1, DEVICE, 8 * SECOND, detail="silent"))
+    sim.run(7)
+    faults.inject(sim.world, FaultSpec(0, "ping", 1, "", 3 * SECOND, detail="one"))  # it is heard before it is eligible
+    sim.run(8)
+    assert sim.owners(group) == ["node2"]
+
+
+@pytest.mark.parametrize("wait_s", [0, pytest.param(1, marks=pytest.mark.system)])
+def test_node_that_missed_the_reservation_does_not_outrun_its_replication(wait_s: int) -> None:
+    sim = MajoritySim(with_takeover_delay(build_cluster(3, witnesses=1)))
+    add_overrides(sim)
+    sim.run(wait_s)
+    sim.node(1).power_off()  # its disk says that the group is reserved for itself
+    sim.run(1)
+    assert sim.node(2).run_command("group-start", "", WEB) == ""
+    while not sim.owners():
+        assert sim.world.now - sim.world.started_ns < 20 * SECOND
+        sim.run(0.01)
+    black_out(sim)
+    boot(sim, 1, 3)
+    sim.run(5)
+    assert sim.owners() == []
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("is_shutdown", [False, True])
+def test_planned_move_needs_no_command_while_replication_is_slow(is_shutdown: bool) -> None:
+    sim = start_on_node2("three", DATABASE, MANUAL_TAKEOVER)
+    add_overrides(sim)
+    if is_shutdown:
+        sim.node(2).request_shutdown()
+    else:
+        assert sim.node(2).run_command("group-move", "node1", DATABASE) == ""
+    sim.run(7)
+    assert sim.owners(DATABASE) == ["node1"]
+    assert not sim.checker.counts["takeover-delayed"]
+
+
+def test_start_waits_until_a_majority_has_the_owner_on_disk() -> None:
+    sim = start_on_node2("witness", WEB, MANUAL_TAKEOVER)
+    sim.node(2).disk_full = sim.node(3).disk_full = True
+    assert sim.node(2).run_command("standby", "node2") == ""
+    sim.run(2)
+    assert sim.owners() == []
+    sim.node(3).disk_full = False
+    sim.node(3).disk_latency_ns = 400 * MS
+    sim.run(2)
+    assert sim.owners() == ["node1"]
+
+
+@pytest.mark.parametrize("group", [WEB, pytest.param(DATABASE, marks=pytest.mark.system)])
+def test_running_group_is_protected_once_its_failover_becomes_manual(group: str) -> None:
+    sim = start_on_node2("witness", group, 0)
+    for number in (2, 1, 3):
+        assert sim.node(number).load_config(with_takeover_delay(sim.world.config))
+        sim.run(0.1)
+    black_out(sim)
+    boot(sim, 1, 3)
+    sim.run(3)
+    boot(sim, 2)
+    sim.run(3)
+    assert sim.owners(group) == ["node2"]
+
+
+@pytest.mark.parametrize("is_blackout", [False, True])
+def test_delay_counts_from_the_loss_and_not_from_the_start(is_blackout: bool) -> None:
+    sim = start_on_node2("three", WEB, 4 * SECOND)
+    sim.run(5)
+    sim.node(2).power_off()
+    if is_blackout:
+        black_out(sim)
+        boot(sim, 1, 3)
+    sim.run(4)
+    assert sim.owners() == []
+    sim.run(3)
+    assert sim.owners() == ["node1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(20))
+def test_random_faults_and_a_blackout_cause_no_takeover(seed: int) -> None:
+    assert run_majority_plan(random_cluster.draw_plan(seed, manual=True)).violations == []
