@@ -60,5 +60,6 @@ GROUP_OPTIONS = {
         GroupOption("stale_data", ("confirm", "allow"), default="confirm", needs="drbd"),
         GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem"),
         GroupOption("guard", ("auto", "required", "off")),
+        GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse"),
     )
 }

@@ -21,10 +21,11 @@ from hbcore.api.requests.fence import FenceAgentInfo
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import hbcore_yaml
-from hbcore.config.parsers.fence_devices import AGENT_NAME, DEVICE_KEYS
+from hbcore.config.parsers.fence_devices import AGENT_NAME, CUTS_POWER, DEVICE_KEYS, needs_power_declaration
 from hbcore.config.syntax.lines import find_closest
 from hbcore.daemon.drivers.fencing import declares_fabric_fencing, fetch_metadata, run_fence_agent
 from hbcore.host.fence_agent_paths import SEARCH_PATH
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import STORAGE_FENCE_AGENTS, FenceDevice, Severity
 from hbcore.redact import MASK
@@ -72,6 +73,8 @@ def describe_agent(agent: str) -> AgentDetails:
         for parameter in description.parameters
         if not parameter.deprecated and parameter.name not in (*NOT_CONFIGURABLE, *DEVICE_KEYS)
     ]
+    if needs_power_declaration(agent):
+        parameters.append(_describe_power_declaration())
     return AgentDetails(
         name=agent,
         kind="stonith",
@@ -82,6 +85,14 @@ def describe_agent(agent: str) -> AgentDetails:
     )
 
 
+def _describe_power_declaration() -> AgentParameter:
+    """Describe `cuts_power` like a parameter of the agent, so that forms ask for it."""
+    summary = format_message("fencing-cuts-power")
+    return AgentParameter(
+        name=CUTS_POWER, required=True, type="select", default=None, summary=summary, description="", choices=["true"]
+    )
+
+
 def _is_needed(agent: str, parameter: metadata.OcfParameter) -> bool:
     is_implied = agent in STORAGE_FENCE_AGENTS and parameter.name == "plug"  # the reservation key identifies the node
     return parameter.required and not parameter.deprecated and parameter.default is None and not is_implied
@@ -89,12 +100,13 @@ def _is_needed(agent: str, parameter: metadata.OcfParameter) -> bool:
 
 def require_valid_device(node: str, data: Mapping[str, str]) -> FenceDevice:
     """Parse a device's YAML mapping. Raise ControlError unless hbcore.yaml and the agent on this host accept it."""
+    path = _find_agent(data["agent"])  # first, because the parser takes a misspelled agent for an unknown one
     parsed, problems = hbcore_yaml.parse(yaml_edit.set_data("", ("fencing", node), data))
     for problem in problems:
         if problem.severity is Severity.ERROR:
             raise ControlError(problem.code, coded(problem.code, **dict(problem.args)))
     device = parsed.fencing[0]
-    asyncio.run(_consult_agent(device, _find_agent(device.agent)))
+    asyncio.run(_consult_agent(device, path))
     return device
 
 

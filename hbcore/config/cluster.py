@@ -277,6 +277,7 @@ def _build_group(
         disabled=resources[enabled_count:],
         stale_data=StaleData(options.get_value("stale_data").word),
         claims_disks=options.get_value("disk_claim").word != "off",
+        accepts_unfenced_disk=options.get_value("unfenced_disk").word == "accept",
     )
 
 

@@ -166,6 +166,7 @@ def _build_fence_device() -> Schema:
         agent=_text(fence_devices.AGENT_NAME) | {"type": "string"},
         action=_choice(fence_devices.ACTIONS),
         timeout=_ref("duration"),
+        cuts_power=_boolean(),
     )
     return record | {"additionalProperties": _SCALAR}  # the options of the agent
 

@@ -464,6 +464,7 @@ class GroupDef(Struct, frozen=True):
     disabled: tuple[Resource, ...] = ()
     stale_data: StaleData = StaleData.CONFIRM
     claims_disks: bool = True  # a standby holds the group's block devices, so that they cannot be mounted there
+    accepts_unfenced_disk: bool = False  # commands may give it a shared disk that a pair takes over without fencing
 
     @property
     def display_name(self) -> str:
@@ -553,6 +554,7 @@ class GroupDef(Struct, frozen=True):
                         "disabled": [_resource_settings(resource) for resource in self.disabled],
                         "allow-stale-data": self.stale_data is StaleData.ALLOW,
                         "no-disk-claim": not self.claims_disks,
+                        "accept-unfenced-disk": self.accepts_unfenced_disk,
                     }
                 ),
             }

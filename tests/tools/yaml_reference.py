@@ -359,6 +359,12 @@ def _render_fence_table(device: FenceDevice) -> str:
             "Whether the node is powered on again after it is fenced",
         ),
         "timeout": ("duration", format_time(device.timeout_ns), "The timeout of each call of the agent"),
+        "cuts_power": (
+            "`true`",
+            "none",
+            "Declares that the agent powers the node off. Required for an "
+            "[unknown agent](../guide/fencing.md#other-agents)",
+        ),
     }
     return _render_table(KEY_COLUMNS, fence_devices.DEVICE_KEYS, rows)
 

@@ -14,6 +14,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin import name_matching
+from hbcore.admin.change import unfenced_disks
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.change.ha_cf_change import decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan
@@ -86,7 +87,8 @@ class GroupFileEditor:
             after["haresources"] = encode_text(files.haresources)
         if files.yaml != self._original.yaml:
             after["hbcore.yaml"] = encode_text(files.yaml)
-        plan = plan_file_change(self._context, self._before, after).add_findings(self.notes)
+        errors = unfenced_disks.find_errors(parse_draft(self._before), parse_draft(after))
+        plan = plan_file_change(self._context, self._before, after).add_findings([*errors, *self.notes])
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return replace(plan, preview=replace(plan.preview, files=diffs))
 

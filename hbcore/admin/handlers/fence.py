@@ -48,7 +48,7 @@ from hbcore.api.schema.changes import ApplyResult
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import ha_cf_directives
-from hbcore.config.parsers.fence_devices import AGENT_NAME, TOGETHER
+from hbcore.config.parsers.fence_devices import AGENT_NAME, CUTS_POWER, TOGETHER, needs_power_declaration
 from hbcore.config.parsers.params import FILE_SUFFIX
 from hbcore.daemon.drivers.fencing import (
     EXIT_OFF,
@@ -102,6 +102,8 @@ def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, Fenc
         for level, batch in enumerate(batch_devices([device for device in config.fencing if device.node == node]), 1):
             for device in batch:
                 params = dict(device.options) | {name + FILE_SUFFIX: path for name, path in device.secrets}
+                if needs_power_declaration(device.agent):
+                    params[CUTS_POWER] = "true"
                 if not device.reboot:
                     params["action"] = "off"
                 if device.timeout_ns != DEFAULT_TIMEOUT_NS:

@@ -22,6 +22,7 @@ import yaml
 
 from hbcore.config.parsers.params import names_secret_file, parse_secret_file
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.values import parse_bool
 from hbcore.config.syntax.yaml_tree import get_line, get_text, parse_choice, parse_duration_entry, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
 from hbcore.redact import is_secret_name
@@ -29,10 +30,27 @@ from hbcore.redact import is_secret_name
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
 RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
+# The agents of ClusterLabs' fence-agents whose "off" powers a machine off, and that of `hbcore.lab`.
+POWER_AGENTS = frozenset({
+    "fence_aliyun", "fence_alom", "fence_amt", "fence_amt_ws", "fence_apc", "fence_apc_snmp", "fence_aws",
+    "fence_azure_arm", "fence_bladecenter", "fence_cdu", "fence_cisco_ucs", "fence_cyberpower_ssh", "fence_docker",
+    "fence_drac", "fence_drac5", "fence_eaton_snmp", "fence_eaton_ssh", "fence_ecloud", "fence_emerson", "fence_eps",
+    "fence_gce", "fence_hds_cb", "fence_hpblade", "fence_ibm_powervs", "fence_ibm_vpc", "fence_ibmblade", "fence_ibmz",
+    "fence_idrac", "fence_ilo", "fence_ilo2", "fence_ilo3", "fence_ilo3_ssh", "fence_ilo4", "fence_ilo4_ssh",
+    "fence_ilo5", "fence_ilo5_ssh", "fence_ilo_moonshot", "fence_ilo_mp", "fence_ilo_ssh", "fence_imm",
+    "fence_intelmodular", "fence_ipdu", "fence_ipmilan", "fence_ipmilanplus", "fence_ironic", "fence_kubevirt",
+    "fence_lab", "fence_ldom", "fence_lindypdu", "fence_lpar", "fence_netio", "fence_openstack", "fence_powerman",
+    "fence_pve", "fence_raritan", "fence_raritan_px3", "fence_redfish", "fence_rhevm", "fence_rsa", "fence_rsb",
+    "fence_skalar", "fence_tripplite_snmp", "fence_vbox", "fence_virsh", "fence_virt", "fence_vmware",
+    "fence_vmware_rest", "fence_vmware_soap", "fence_vmware_vcloud", "fence_wti", "fence_xenapi", "fence_xvm",
+    "fence_zvmip",
+})  # fmt: skip
+DISK_AGENTS = (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS)
 # These only disconnect a node, so the "on" that follows would reconnect it while it is still writing.
 FABRIC_AGENTS = ("fence_brocade", "fence_cisco_mds", "fence_compute", "fence_ifmib", "fence_sanbox2")
 FABRIC_OPTIONS = ("network_fencing", "network-fencing")  # of fence_azure_arm(8)
-DEVICE_KEYS = ("agent", "action", "timeout")  # all other keys are options of the agent
+CUTS_POWER = "cuts_power"
+DEVICE_KEYS = ("agent", "action", "timeout", CUTS_POWER)  # all other keys are options of the agent
 ACTIONS = ("reboot", "off")
 TOGETHER = "together"
 MAX_DEVICES = 64
@@ -56,6 +74,11 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
     return tuple(devices[:MAX_DEVICES])
 
 
+def needs_power_declaration(agent: str) -> bool:
+    """True if the effect of the agent is not known, so that its devices need `cuts_power: true`."""
+    return agent not in (*POWER_AGENTS, *DISK_AGENTS, *FABRIC_AGENTS)
+
+
 def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
     """Return the fence devices in a `together` entry, which must all succeed, or [] for a single device."""
     for key, value in entry.value if isinstance(entry, yaml.MappingNode) else ():
@@ -74,6 +97,9 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         return None
     if agent in FABRIC_AGENTS or entries.keys() & FABRIC_OPTIONS:
         report.error(line, "fencing-fabric", agent=agent)
+    elif error := _find_declaration_error(agent, settings.get(CUTS_POWER)):
+        report.error(line, error, agent=agent)
+        return None
     action, _ = parse_choice(settings, "action", ACTIONS, report)
     timeout_ns = parse_duration_entry(settings, "timeout", report) or 60 * SECOND
     secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
@@ -83,7 +109,7 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
             report.error(get_line(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
             report.error(get_line(entries[name]), "fencing-value", option=name)
-    if agent in (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS):
+    if agent in DISK_AGENTS:
         _complete_disk_options(node, agent, options, line, report)
     return FenceDevice(
         node,
@@ -95,6 +121,16 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         batch,
         SourceLocation(report.file, line),
     )
+
+
+def _find_declaration_error(agent: str, declaration: yaml.Node | None) -> str:
+    """Return a message code if `cuts_power` is missing for an unknown agent or contradicts a known one, or else ""."""
+    is_declared = parse_bool(get_text(declaration)) is True
+    if needs_power_declaration(agent):
+        return "" if is_declared else "fencing-undeclared"
+    if declaration is not None and (agent in DISK_AGENTS or not is_declared):
+        return "fencing-effect-known"
+    return ""
 
 
 def _complete_disk_options(node: str, agent: str, options: dict[str, str], line: int, report: ProblemReport) -> None:

@@ -343,7 +343,7 @@ async def _verify_already_off(device: FenceDevice) -> str:
 async def find_fabric_error(device: FenceDevice) -> str:
     """Return an error if the agent's metadata says that it only disconnects a node, or else "".
 
-    As in Pacemaker, an agent without metadata counts as a power switch.
+    An agent without metadata is accepted, because the configuration has only those known or declared to cut power.
     """
     path = shutil.which(device.agent, path=SEARCH_PATH)
     if path is None or device.is_storage_fence:

@@ -33,6 +33,14 @@ MESSAGES: dict[str, str] = {
     "automatically, which can lose data",
     "group-option-disk-claim": "Disk claim",
     "help-group-disk-claim": "whether a standby holds the group's disks, so that mount, fsck and mkfs fail there",
+    "group-option-unfenced-disk": "Unfenced disk",
+    "help-group-unfenced-disk": "whether to refuse a new shared disk in a pair without fencing, or accept that an "
+    "automatic failover can corrupt it",
+    "disk-unfenced": "a failover of {group} could corrupt {disk}, because no fence device covers {nodes}. Run `hbctl "
+    "fence add` first, or set one of the group's options: `--failover manual`, or `--unfenced-disk accept` to take "
+    "the risk",
+    "disk-unfenced-new-cluster": "a failover could corrupt {disk}, because a new pair has no fencing. Create the "
+    "cluster without this group, then run `hbctl fence add` and `hbctl group add`",
     "group-option-guard": "Guard",
     "help-group-guard": "whether the kernel blocks the addresses of a non-exclusive group when its node's lease "
     "expires. By default, the cluster's setting applies",

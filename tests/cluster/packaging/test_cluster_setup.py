@@ -157,9 +157,9 @@ def test_stopped_cluster_that_is_overwritten_loses_its_overrides(admin: Workstat
 def test_added_node_is_started_with_its_secrets_and_its_missing_fence_device_is_flagged(admin: Workstation) -> None:
     node1, node2, node3 = admin.add_server(), admin.add_server(), admin.add_server("ens3")
     admin.run(*SETUP, "--yes")
-    devices = "".join(f"  node{n}: {{agent: fence_test, password_file: secrets/pdu}}\n" for n in (1, 2))
+    devices = "".join(f"  node{n}: {{agent: fence_xvm, password_file: secrets/pdu}}\n" for n in (1, 2))
     for server in (node1, node2, node3):
-        server.run("printf '#!/bin/sh\\n' >/usr/sbin/fence_test; chmod +x /usr/sbin/fence_test")
+        server.run("printf '#!/bin/sh\\n' >/usr/sbin/fence_xvm; chmod +x /usr/sbin/fence_xvm")
         server.run(ADD_SUDO_USER)
     node1.run("cd /etc/ha.d; umask 077; mkdir secrets; echo hunter2 >secrets/pdu; sed -i s,/24/eth0,/24, haresources")
     yaml = f"schema: 1\nprofile: vm\ngroups: {{{VIP}: {{exclusive: true}}}}\nfencing:\n{devices}"

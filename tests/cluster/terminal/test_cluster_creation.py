@@ -30,7 +30,7 @@ pytestmark = [*NEEDS_SERVERS, pytest.mark.slow, pytest.mark.needs("tmux", "timeo
 STEP_TIMEOUT_S = 240
 FENCE_AGENT = """#!/bin/sh
 grep -q action=metadata || exit 0
-echo '<resource-agent name="fence_test"><parameters><parameter name="ip"/><parameter name="password"/></parameters>
+echo '<resource-agent name="fence_xvm"><parameters><parameter name="ip"/><parameter name="password"/></parameters>
 </resource-agent>'
 """
 
@@ -61,8 +61,8 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
     servers = node1, node2, _ = admin.add_server(), admin.add_server(is_known=False), admin.add_server()
     for server in servers:
         server.run(ADD_SUDO_USER)
-        server.path("/usr/sbin/fence_test").write_text(FENCE_AGENT)
-        server.path("/usr/sbin/fence_test").chmod(0o755)
+        server.path("/usr/sbin/fence_xvm").write_text(FENCE_AGENT)
+        server.path("/usr/sbin/fence_xvm").chmod(0o755)
     node1.run(BLOCK_HEARTBEATS)
     with open_tui(admin) as tmux:
         tmux.click("Create a cluster")
@@ -88,7 +88,7 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
         tmux.shows(f"http://{VIP}/index.html")
         tmux.click("move it to every node")
         tmux.click("^N Next")
-        enter(tmux, "Fence agent", "fence_test")
+        enter(tmux, "Fence agent", "fence_xvm")
         for node in ("node1", "node2"):
             enter(tmux, f"Device of {node}", f"ip={node}-bmc")
             tmux.press("Down")

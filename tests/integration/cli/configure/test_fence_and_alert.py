@@ -34,7 +34,7 @@ AGENT = """#!/bin/sh
 input=$(cat)
 [ "$input" = action=metadata ] || echo "$input" >> "$0.log"
 case $input in
-action=metadata) echo '<resource-agent name="fence_pdu"><parameters>
+action=metadata) echo '<resource-agent name="fence_wti"><parameters>
 <parameter name="ip" required="1" obsoletes="ipaddr"/><parameter name="ipaddr" required="1" deprecated="1"/>
 <parameter name="password"/><parameter name="help"/></parameters>
 <actions><action name="validate-all"/></actions></resource-agent>' ;;
@@ -47,8 +47,8 @@ esac
 
 @pytest.fixture
 def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    (tmp_path / "fence_pdu").write_text(AGENT)
-    (tmp_path / "fence_pdu").chmod(0o755)
+    (tmp_path / "fence_wti").write_text(AGENT)
+    (tmp_path / "fence_wti").chmod(0o755)
     for module in (fencing, fence_metadata):
         monkeypatch.setattr(module, "SEARCH_PATH", f"{tmp_path}:/usr/bin:/bin")
     return write_config(tmp_path / "ha.d", {**BASE, "hbcore.yaml": YAML})
@@ -81,17 +81,17 @@ def list_files_with_secret(place: Path) -> list[tuple[str, int]]:
 
 @pytest.mark.system
 def test_devices_are_added_one_node_at_a_time(place: Path) -> None:
-    assert "fence-method-timeout" in change(place, "fence add node1 fence_pdu ip=a password=-", f"{SECRET}\n")
+    assert "fence-method-timeout" in change(place, "fence add node1 fence_wti ip=a password=-", f"{SECRET}\n")
     assert list_files_with_secret(place) == [("secrets", 0o600)]
     assert hbctl(place, "fence list")[1]["methods"] == {"node1": "device", "node2": "timeout"}
-    assert "fence-method-timeout" not in change(place, "fence add node2 fence_pdu ipaddr=b action=off")
+    assert "fence-method-timeout" not in change(place, "fence add node2 fence_wti ipaddr=b action=off")
     assert {"fence-protection-lost", "fence-method-timeout"} <= change(place, "fence remove node1")
-    change(place, "fence remove node2 fence_pdu")
+    change(place, "fence remove node2 fence_wti")
     assert (place / "hbcore.yaml").read_text() == YAML
 
 
 def test_any_change_that_removes_fencing_warns_of_it(place: Path) -> None:
-    change(place, "fence add node1 fence_pdu ip=a")
+    change(place, "fence add node1 fence_wti ip=a")
     context = AdminContext(config_dir=place)
     before = context.read_files()
     findings = plan_file_change(context, before, {**before, "hbcore.yaml": None}).preview.findings[""]
@@ -99,18 +99,18 @@ def test_any_change_that_removes_fencing_warns_of_it(place: Path) -> None:
 
 
 def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: Path) -> None:
-    change(place, "fence add node1 fence_pdu ip=a")
-    assert "fence-no-exclusive-group" in change(place, "fence add node2 fence_pdu ip=b")
+    change(place, "fence add node1 fence_wti ip=a")
+    assert "fence-no-exclusive-group" in change(place, "fence add node2 fence_wti ip=b")
     assert hbctl(place, "config set arp_replies untrusted")[0] == 0
-    assert "fence-no-exclusive-group" not in change(place, "fence add node2 fence_pdu ip=c --replace")
+    assert "fence-no-exclusive-group" not in change(place, "fence add node2 fence_wti ip=c --replace")
 
 
 @pytest.mark.system
 def test_fallback_and_redundant_supplies_keep_their_order(place: Path) -> None:
     for words in ("ip=a", "ip=b --fallback", "ip=c --together"):
-        change(place, f"fence add node2 fence_pdu {words}")
+        change(place, f"fence add node2 fence_wti {words}")
     assert list_levels(place) == [(1, "a"), (2, "b"), (2, "c")]
-    assert hbctl(place, "fence add node2 fence_pdu ip=d")[1]["error"]["code"] == "fence-device-exists"
+    assert hbctl(place, "fence add node2 fence_wti ip=d")[1]["error"]["code"] == "fence-device-exists"
     change(place, "fence remove node2 ip=c")  # one power supply alone would not fence the node
     assert list_levels(place) == [(1, "a")]
 
@@ -119,7 +119,7 @@ def test_new_password_makes_the_daemons_reload(place: Path) -> None:
     digests = set()
     for password in ("old", "new"):
         (place.parent / "file").write_text(password)
-        change(place, f"fence add node1 fence_pdu ip=a --password-file {place.parent}/file --replace")
+        change(place, f"fence add node1 fence_wti ip=a --password-file {place.parent}/file --replace")
         config = load_config(place).config
         assert config is not None and (place / config.fencing[0].secrets[0][1]).read_text() == f"{password}\n"
         digests.add((config.digest(), config.local_digest()))
@@ -129,15 +129,15 @@ def test_new_password_makes_the_daemons_reload(place: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "code"),
     [
-        ("node1 fence_pdu ip=a password=secrecy", "password-in-arguments"),
-        ("node9 fence_pdu ip=a", "unknown-node"),
-        ("node1 fence_pdu", "fence-param-missing"),
-        ("node1 fence_pdu ip=a help=1", "fence-param-unknown"),
-        ("node1 fence_pdu 'ip=a\naction=off'", "fence-param-unusable"),
-        ("node1 fence_pdu ip=a action=on", "yaml-choice"),
-        ("node1 fence_pdu ip=invalid", "fence-params-rejected"),
-        ("node1 fence_pdv ip=a", "fence-agent-misspelled"),
-        ("node1 ../fence_pdu ip=a", "fence-agent-invalid"),
+        ("node1 fence_wti ip=a password=secrecy", "password-in-arguments"),
+        ("node9 fence_wti ip=a", "unknown-node"),
+        ("node1 fence_wti", "fence-param-missing"),
+        ("node1 fence_wti ip=a help=1", "fence-param-unknown"),
+        ("node1 fence_wti 'ip=a\naction=off'", "fence-param-unusable"),
+        ("node1 fence_wti ip=a action=on", "yaml-choice"),
+        ("node1 fence_wti ip=invalid", "fence-params-rejected"),
+        ("node1 fence_wtj ip=a", "fence-agent-misspelled"),
+        ("node1 ../fence_wti ip=a", "fence-agent-invalid"),
         ("node1 watchdog", "fence-agent-watchdog"),
         ("node1 meatware", "fence-agent-manual"),
     ],
@@ -148,9 +148,22 @@ def test_invalid_device_is_refused(place: Path, words: str, code: str) -> None:
     assert (place / "hbcore.yaml").read_text() == YAML
 
 
+def test_unknown_agent_is_usable_only_once_it_is_declared_to_cut_power(place: Path) -> None:
+    (place.parent / "fence_wti").rename(place.parent / "fence_site")
+    for line in ("add node2 fence_site ip=a", "test node2 fence_site ip=a", "add node2 fence_site ip=a cuts_power=no"):
+        assert hbctl(place, f"fence {line}")[1]["error"]["code"] == "fencing-undeclared"
+    assert (place / "hbcore.yaml").read_text() == YAML
+    parameters = hbctl(place, "fence agents fence_site")[1]["parameters"]
+    assert [parameter["name"] for parameter in parameters if parameter.get("required")] == ["ip", "cuts_power"]
+    change(place, "fence add node2 fence_site ip=a cuts_power=true")
+    assert hbctl(place, "fence list")[1]["devices"][0]["params"] == {"ip": "a", "cuts_power": "true"}
+    assert "cuts_power" not in (place.parent / "fence_site.log").read_text()
+
+
 def test_agent_that_declares_fabric_fencing_is_refused(place: Path) -> None:
-    (place.parent / "fence_pdu").write_text(AGENT.replace("<actions>", '<actions><action name="on" automatic="1"/>'))
-    exit_code, result = hbctl(place, "fence add node1 fence_pdu ip=a")
+    (place.parent / "fence_wti").write_text(AGENT.replace("<actions>", '<actions><action name="on" automatic="1"/>'))
+    (place.parent / "fence_wti").rename(place.parent / "fence_site")
+    exit_code, result = hbctl(place, "fence add node1 fence_site ip=a cuts_power=true")
     assert exit_code and result["error"]["code"] == "fencing-fabric"
 
 
@@ -168,8 +181,8 @@ def test_fence_test_only_asks_for_the_status_and_reports_unreachable_nodes(
     monkeypatch.setenv("HBCORE_NODE", "node1")
     (place.parent / "pw").write_text(SECRET)
     (place.parent / "pw").chmod(0o600)
-    node2 = ", ".join(f"{{agent: fence_pdu, ip: {ip}, password_file: {place.parent}/pw}}" for ip in ("a", "broken"))
-    (place / "hbcore.yaml").write_text(f"{YAML}fencing:\n  node1: {{agent: fence_pdu, ip: a}}\n  node2: [{node2}]\n")
+    node2 = ", ".join(f"{{agent: fence_wti, ip: {ip}, password_file: {place.parent}/pw}}" for ip in ("a", "broken"))
+    (place / "hbcore.yaml").write_text(f"{YAML}fencing:\n  node1: {{agent: fence_wti, ip: a}}\n  node2: [{node2}]\n")
     code, checks = hbctl(place, "fence test")
     assert code == 1
     assert [(item["checked_from"], item["power"], item["error"] and item["error"]["code"]) for item in checks] == [
@@ -177,39 +190,39 @@ def test_fence_test_only_asks_for_the_status_and_reports_unreachable_nodes(
         ("node1", "on", None),
         ("node1", "unknown", "fence-agent-failed"),
     ]
-    received = (place.parent / "fence_pdu.log").read_text().splitlines()
+    received = (place.parent / "fence_wti.log").read_text().splitlines()
     assert {line for line in received if line.startswith("action=")} == {"action=status"}
     assert f"password={SECRET}" in received
 
 
 def test_new_device_is_tested_without_saving_it_or_its_password(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_NODE", "node1")
-    log = place.parent / "fence_pdu.log"
-    code, (check,) = hbctl(place, "fence test node2 fence_pdu ip=a password=-", f"{SECRET}\n")
+    log = place.parent / "fence_wti.log"
+    code, (check,) = hbctl(place, "fence test node2 fence_wti ip=a password=-", f"{SECRET}\n")
     assert (code, check["checked_from"], check["power"]) == (0, "node1", "on")
     assert log.read_text().endswith(f"action=status\nnodename=node2\nip=a\npassword={SECRET}\n")
-    code, (check,) = hbctl(place, "fence test node2 fence_pdu ip=broken password=-", f"{SECRET}\n")
+    code, (check,) = hbctl(place, "fence test node2 fence_wti ip=broken password=-", f"{SECRET}\n")
     assert (code, check["error"]["code"]) == (1, "fence-agent-failed")
     assert (
-        hbctl(place, "fence test node2 fence_pdu ip=a password=secrecy")[1]["error"]["code"] == "password-in-arguments"
+        hbctl(place, "fence test node2 fence_wti ip=a password=secrecy")[1]["error"]["code"] == "password-in-arguments"
     )
-    assert hbctl(place, "fence test node2 fence_pdu ip=a action=on")[1]["error"]["code"] == "yaml-choice"
+    assert hbctl(place, "fence test node2 fence_wti ip=a action=on")[1]["error"]["code"] == "yaml-choice"
     assert (place / "hbcore.yaml").read_text() == YAML and list_files_with_secret(place) == []
 
-    change(place, "fence add node2 fence_pdu ip=a password=-", f"{SECRET}\n")
-    edited = CheckNewFenceDevice(node="node2", agent="fence_pdu", params={"ip": b"b", "password": MASK.encode()})
+    change(place, "fence add node2 fence_wti ip=a password=-", f"{SECRET}\n")
+    edited = CheckNewFenceDevice(node="node2", agent="fence_wti", params={"ip": b"b", "password": MASK.encode()})
     dispatch.run_query(edited, AdminContext(config_dir=place))
     assert log.read_text().endswith(f"ip=b\npassword={SECRET}\n"), "the mask stands for the stored password"
     (path,) = (place / "secrets").glob("fence-password*")
-    assert hbctl(place, f"fence test node2 fence_pdu ip=c password_file={path}")[0] == 0
+    assert hbctl(place, f"fence test node2 fence_wti ip=c password_file={path}")[0] == 0
     assert log.read_text().endswith(f"ip=c\npassword={SECRET}\n")
 
 
 def test_agents_are_listed_and_described_without_deprecated_parameters(place: Path) -> None:
-    assert "fence_pdu" in [agent["name"] for agent in hbctl(place, "fence agents")[1]]
-    parameters = hbctl(place, "fence agents fence_pdu")[1]["parameters"]
+    assert "fence_wti" in [agent["name"] for agent in hbctl(place, "fence agents")[1]]
+    parameters = hbctl(place, "fence agents fence_wti")[1]["parameters"]
     assert [(item["name"], item["required"]) for item in parameters] == [("ip", True), ("password", False)]
-    assert hbctl(place, "fence agents ../fence_pdu")[1]["error"]["code"] == "fence-agent-invalid"
+    assert hbctl(place, "fence agents ../fence_wti")[1]["error"]["code"] == "fence-agent-invalid"
 
 
 @pytest.mark.system
@@ -243,7 +256,7 @@ def test_pacemaker_refuses_fence_requests_and_names_the_missing_service(
     monkeypatch.setenv("HBCORE_RUNTIME", str(place))
     context = AdminContext(config_dir=place, is_pacemaker=True)
     for request in (
-        AddFenceDevice(node="node1", agent="fence_pdu"),
+        AddFenceDevice(node="node1", agent="fence_wti"),
         RemoveFenceDevice(node="node1"),
     ):
         refusal = dispatch.preview_change(request, context).refusal

@@ -57,6 +57,7 @@ def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None:
+    (place / "hbcore.yaml").write_text("schema: 1\nfencing: {node1: {agent: fence_apc}, node2: {agent: fence_apc}}\n")
     before = read_files(place)
     diff = hbctl_ok(place, "group", "add", *SHOP, "--prefer", "node2", "--note", "the shop", "--dry-run")
     assert "+# the shop" in diff and read_files(place) == before
@@ -347,6 +348,6 @@ def test_service_joins_a_second_exclusive_group_only_if_both_declare_it_per_node
 
 def test_group_with_a_disk_cannot_be_made_non_exclusive_and_check_does_not_suggest_it(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
-    hbctl_ok(directory, "group", "add", *SHOP[:2], "--name", "shop")
+    hbctl_ok(directory, "group", "add", *SHOP[:2], "--name", "shop", "--failover", "manual")
     assert "group-exclusivity-assumed" not in [problem.code for problem in run_preflight(directory).problems]
     assert_refused(directory, "filesystem-not-exclusive", "group", "edit", "shop", "--exclusive", "false")

@@ -58,7 +58,7 @@ def read_files(place: Path) -> tuple[str, str]:
 
 @pytest.mark.system
 def test_group_commands_can_be_repeated(place: Path) -> None:
-    change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --runs-with web")
+    change(place, "group add 192.168.100.110 Filesystem::/dev/a::/a::ext4 --name db --runs-with web --failover manual")
     change(place, "group edit db --failback 'after 5m'")
     group = load_group(place, 2)
     assert (group.failback_delay_ns, group.runs_with) == (300 * SECOND, (WEB,))
@@ -93,6 +93,7 @@ def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> Non
 
 
 def test_positional_argument_is_set_by_name(place: Path) -> None:
+    change(place, "group edit web --unfenced-disk accept")
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
     change(place, "resource set Filesystem directory=/b options=noatime")
     assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
@@ -100,8 +101,10 @@ def test_positional_argument_is_set_by_name(place: Path) -> None:
 
 @pytest.mark.system
 def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(place: Path) -> None:
+    change(place, "group edit web --unfenced-disk accept")
     change(place, "group edit web --add Filesystem::/dev/a::/a::ext4 --add Filesystem::/dev/b::/b::ext4")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "ambiguous-resource"
+    change(place, "group edit dns --unfenced-disk accept")
     change(place, "resource add dns Filesystem::/dev/c::/c::ext4")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "resource-in-groups"
     for device in "abc":

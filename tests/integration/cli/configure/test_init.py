@@ -238,3 +238,9 @@ def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, .
     assert config is not None and config.auto_failback
     assert not config.has_auto_failback(config.groups[0])
     assert config.witnesses == witness[1:]
+
+
+def test_new_pair_cannot_have_a_shared_disk(place: Path) -> None:
+    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--service=Filesystem::/dev/sdb1::/srv::ext4", "--json")
+    assert json.loads(result.stdout)["error"]["code"] == "disk-unfenced-new-cluster"
+    assert not (place / "haresources").exists()
