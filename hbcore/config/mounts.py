@@ -16,7 +16,6 @@ CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 _READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
 _ZFS_AGENT = "ZFS"  # imports a pool, which mounts its file systems
-_STORAGE_AGENTS = (_ZFS_AGENT, "LVM", "LVM-activate", "Raid1", "mdraid")
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
@@ -61,8 +60,7 @@ def iter_boot_mounts(fstab: str) -> Iterator[tuple[str, str]]:
 
 def is_opaque_storage(resource: Resource) -> bool:
     """True for a volume or mount that, unlike a Filesystem resource, does not show what it contains."""
-    is_mount_unit = resource.agent == "systemd" and resource.kind.endswith(".mount")
-    return is_mount_unit or bool(resource.drbd_resource) or resource.base_kind in _STORAGE_AGENTS
+    return resource.is_storage and resource.filesystem is None
 
 
 def mounts_block_device(resource: Resource) -> bool:

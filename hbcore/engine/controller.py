@@ -34,6 +34,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, restart
 from hbcore.engine.policy import (
     delayed_takeover,
+    dependents,
     eligibility,
     fencing,
     health,
@@ -67,6 +68,9 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
     _unpin_from_removed_node(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
+    if group.primaries and dependents.must_stop(state, group):
+        _stop_before_primary(state, group, now_ns)
+    _share_failed_stop(state, group, now_ns)
     _update_fault(state, group, now_ns)
     _update_self_fencing(state, group, now_ns)
     queue_hooks(state, group)
@@ -149,13 +153,14 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
     using the resources of an exclusive group. Nothing starts on a node that is being fenced, or that
-    `all_fail: stop` bars.
+    `all_fail: stop` bars. An ordered dependent needs the services of its primary.
     """
     return (
         group.is_owner
         and group.ownership.verified
         and not state.is_being_fenced(state.node_name)
         and not health.find_stop_reason(group)
+        and dependents.may_start(state, group)
         and not find_exclusion_blocker(state, group, now_ns)
         and group.environment.problem != Blocker.HOST_NOT_INSPECTED
     )
@@ -444,7 +449,7 @@ def _has_move_failed(state: EngineState, group: Group, target: str, now_ns: int)
 
 
 def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a colocated group serves here, and the groups that it follows run here too and are not asked to move."""
+    """True if a colocated group serves here, and the group that it follows runs here too and is not asked to move."""
     primaries = group.definition.runs_with
     if not primaries or not group.lifecycle.is_serving:
         return False
@@ -483,6 +488,31 @@ def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) ->
     group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, reason)
 
 
+def _stop_before_primary(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop an ordered dependent. It starts again like any stopped group, wherever its primary runs next."""
+    lifecycle = group.lifecycle
+    if group.phase is GroupPhase.PROBING and lifecycle.has_run:
+        lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
+    elif group.phase is GroupPhase.SUSPENDED:  # its ownership is in doubt, so it cannot be kept
+        lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
+    elif group.phase in ACTIVE_PHASES or (group.phase is GroupPhase.CLAIMING and lifecycle.has_instance):
+        group.log.add("group-stopping", kind="stop", why="primary-stops")
+        if group.is_owner:
+            lifecycle.begin_stop(now_ns, AfterStop.KEEP, "primary-stops")
+        else:
+            _stop_unowned(state, group, "primary-stops", now_ns)
+
+
+def _share_failed_stop(state: EngineState, group: Group, now_ns: int) -> None:
+    """Keep a group with storage blocked for as long as a dependent that it waits for is."""
+    blocking = dependents.find_blocking(state, group)
+    if blocking is not None and group.phase is not GroupPhase.BLOCKED:
+        group.lifecycle.enter_blocked(now_ns, has_run=True)
+        group.log.add("blocked-by-dependent", "error", "failure", dependent=blocking.definition.display_name)
+    elif blocking is None and group.phase is GroupPhase.BLOCKED and not group.lifecycle.has_failed_stop:
+        group.lifecycle.enter_phase(GroupPhase.STOPPING, now_ns)
+
+
 def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
     """Stop and release the group, because hbcored is shutting down."""
     if not group.is_owner:
@@ -500,7 +530,9 @@ def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None
 
     This applies after the grace period, and only if this node has a fence device.
     """
-    if not group.exclusive or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING, GroupPhase.FOUND):
+    if group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING, GroupPhase.FOUND):
+        return
+    if not group.exclusive and not dependents.holds_exclusive_storage(state, group):
         return
     if state.node_name in state.config.fenceable_nodes:
         group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)

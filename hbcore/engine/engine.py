@@ -25,6 +25,7 @@ from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import (
     clearance,
     delayed_takeover,
+    dependents,
     eligibility,
     fencing,
     forced_quorum,
@@ -361,9 +362,9 @@ class Engine:
             planner.apply_clear_overrides(self.state, now_ns)
             for group in self.state.groups.values():
                 group.idle_until_ns = 0
-        awake = self._awake_groups(affected, now_ns)
+        awake = dependents.include_related(self.state, self._awake_groups(affected, now_ns))
         if all(isinstance(event, GROUP_EVENTS) for event in events):
-            return awake, [group for group in awake if group.name in affected]
+            return awake, dependents.include_related(self.state, [group for group in awake if group.name in affected])
         return awake, awake
 
     def _awake_groups(self, affected: set[str], now_ns: int) -> list[Group]:
@@ -491,9 +492,12 @@ class Engine:
                 and controller.can_start_resources(self.state, group, now_ns)
             )
             may_probe = not group.donors
-            operations = group.lifecycle.advance(
-                now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns, may_probe=may_probe
-            )
+            if dependents.list_awaited(self.state, group):
+                operations = group.lifecycle.advance_urgent(now_ns, self._operation_seq + 1)
+            else:
+                operations = group.lifecycle.advance(
+                    now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns, may_probe=may_probe
+                )
             self._operation_seq += len(operations)
             actions += operations
             if record := group.take_changed_record():

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase
-from hbcore.engine.policy import clearance, replication
+from hbcore.engine.policy import clearance, dependents, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -51,6 +51,7 @@ def configure_groups(state: EngineState, now_ns: int) -> None:
     state.constraint_index = ConstraintIndex.from_groups(state.config.groups)
     clearance.note_exclusive_resources(state)
     _link_groups(state, now_ns)
+    dependents.link_groups(state)
     for peer in state.peers.values():
         clearance.note_newer_version(state, peer)
 

@@ -261,6 +261,7 @@ class ResourcePolicy(Struct, frozen=True):
 
 DEFAULT_RESOURCE_POLICY = ResourcePolicy()
 MANUAL_TAKEOVER = -1  # value of GroupDef.takeover_delay_ns that disables automatic takeover
+VOLUME_AGENTS = ("ZFS", "LVM", "LVM-activate", "Raid1", "mdraid")
 NOTIFIER_AGENTS = frozenset({"AudibleAlarm", "MailTo", "SysInfo", "WinPopup"})
 # The scripts in heartbeat 3.0.6's resource.d that only wrap an OCF agent, with the OCF parameter for each of their
 # positional arguments.
@@ -335,6 +336,13 @@ class Resource(Struct, frozen=True):
     def is_service(self) -> bool:
         """True if the resources after this one depend on it, as they do on all but addresses and notifiers."""
         return self.agent != "address" and not self.is_notifier
+
+    @property
+    def is_storage(self) -> bool:
+        """True for a mount of any kind, a DRBD resource, a volume group, a pool or an array."""
+        if self.agent == "systemd" and self.kind.endswith(".mount"):
+            return True
+        return self.filesystem is not None or bool(self.drbd_resource) or self.base_kind in VOLUME_AGENTS
 
     @property
     def is_source_address(self) -> bool:
@@ -437,7 +445,7 @@ class GroupDef(Struct, frozen=True):
         takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.
         failback: Whether the group returns to its preferred node automatically. None inherits
             `ClusterConfig.auto_failback`.
-        runs_with: Groups that it must run with (see `hbcore.engine.policy.constraints`).
+        runs_with: The group that it must run with, if any; never several (see `hbcore.engine.policy.constraints`).
         never_with: Groups whose node it avoids.
         starts_after: Groups that must be running before it starts.
         disabled: The first disabled resource and all that follow it. They are not in `resources`, so they never run.
@@ -502,6 +510,15 @@ class GroupDef(Struct, frozen=True):
         commands = [*(check.target for check in self.all_checks), *(hook.command for hook in self.hooks)]
         args = (arg for resource in (*self.resources, *self.disabled) for arg in resource.args)
         return [*args, *" ".join(commands).split()]
+
+    @property
+    def has_storage(self) -> bool:
+        return any(resource.is_storage for resource in self.resources)
+
+    @property
+    def ordered_primary(self) -> str:
+        """The group that this one both runs with and starts after, or "". See `hbcore.engine.policy.dependents`."""
+        return next((name for name in self.runs_with if name in self.starts_after), "")
 
     @property
     def related_groups(self) -> tuple[str, ...]:

@@ -34,7 +34,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import health
+from hbcore.engine.policy import dependents, health
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
@@ -323,7 +323,8 @@ def _add_failure_alarms(state: EngineState, group: Group, inputs: StatusInputs, 
     if group.phase is GroupPhase.BLOCKED:
         is_served = lifecycle.is_precautionary_stop and state.running_node(group.name, now_ns)
         severity: AlarmSeverity = "warning" if is_served else "critical"
-        args = {"group": group.definition.display_name, "node": state.node_name}
+        at_fault = dependents.find_blocking(state, group) or group  # the one that needs the cleanup
+        args = {"group": at_fault.definition.display_name, "node": state.node_name}
         alarm("group-blocked", group.name, lifecycle.since_ns, severity, **args)
 
 

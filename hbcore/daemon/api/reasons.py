@@ -15,7 +15,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, delayed_takeover, eligibility, influence, maintenance
+from hbcore.engine.policy import clearance, delayed_takeover, dependents, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -181,6 +181,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     def explain(codes: Iterable[str]) -> list[Message]:
         return [make_message(f"why-{code}", **args) for code in codes]
 
+    if blocking := dependents.find_blocking(state, group):
+        return [make_message("blocked-by-dependent", dependent=blocking.definition.display_name, **args)]
     if group.phase is GroupPhase.BLOCKED:
         return [make_message("group-blocked", **args)]
     if group.phase is GroupPhase.SUSPENDED:
@@ -191,8 +193,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         )
         if any(member.stop_failures for member in group.lifecycle.resources):
             return [make_message("why-stop-fails", **args), stopping]
-        return [stopping]
-    pending = explain_pending_change(state, group, now_ns)
+        return [stopping, *_explain_awaited_dependents(state, group)]
+    pending = [*_explain_awaited_dependents(state, group), *explain_pending_change(state, group, now_ns)]
     if group.donors or group.is_removed:
         return pending
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
@@ -203,6 +205,11 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
     return reasons
+
+
+def _explain_awaited_dependents(state: EngineState, group: Group) -> list[Message]:
+    names = [other.name for other in dependents.list_awaited(state, group)]
+    return [make_message("why-awaits-dependents", dependents=_format_groups(state, names))] if names else []
 
 
 def _list_owner_codes(state: EngineState, group: Group, now_ns: int) -> list[str]:

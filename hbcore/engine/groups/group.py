@@ -88,6 +88,7 @@ class Group:
     maintenance_seq: int = 0  # the state write that records the latest change of `frozen`
     written_record: GroupRecord | None = None  # the last `WriteRecord`, unless that erased the record
     sharing_groups: tuple[str, ...] = ()  # the other groups that are configured with one of its services
+    primaries: tuple[str, ...] = ()  # the groups before which it stops (hbcore.engine.policy.dependents)
     # Changes of the configuration (hbcore.engine.reconcile and hbcore.engine.policy.clearance).
     configured_ns: int = 0  # when the configuration was last loaded
     is_removed: bool = False  # the configuration no longer has the group

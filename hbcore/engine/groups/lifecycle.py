@@ -333,13 +333,41 @@ class GroupLifecycle:
         return {entry.record for entry in self.resources} - {None, RecordStage.SUSPECTED} == {RecordStage.FOUND}
 
     @property
+    def has_run(self) -> bool:
+        """True if a resource was started or seen running on this node, and has not been stopped since."""
+        return any(entry.has_run for entry in self.resources)
+
+    @property
+    def has_failed_stop(self) -> bool:
+        """True if the latest attempt to stop one of the resources has failed."""
+        return any(entry.stop_failures for entry in self.resources)
+
+    @property
+    def has_all_services(self) -> bool:
+        """True if every service runs, and its start is confirmed. A route that is being restored counts as running."""
+        services = (entry for entry in self.resources if entry.resource.is_service and not entry.is_being_restored)
+        return all(entry.state is ResourcePhase.STARTED and not entry.is_settling for entry in services)
+
+    @property
+    def is_changing_services(self) -> bool:
+        """True if the group is stopping, or has a service to stop or start. Addresses and their routes do not count."""
+        if self.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED):
+            return True
+        if self.phase in ACTIVE_PHASES and self.has_obsolete:
+            return any(entry.is_obsolete and entry.resource.is_service for entry in self.resources)
+        if self.phase not in (GroupPhase.STARTING, GroupPhase.RECOVERING):
+            return False
+        services = (entry for entry in self._startable if entry.resource.is_service and not entry.is_being_restored)
+        return not all(entry.is_started for entry in services) or bool(self._list_recovery_stops())
+
+    @property
     def is_precautionary_stop(self) -> bool:
         """True while an exclusive group stops only resources that were never started or seen running on this node."""
         return (
             self.exclusive
             and self.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED)
             and not self.stopped
-            and not any(entry.has_run for entry in self.resources)
+            and not self.has_run
         )
 
     @property
@@ -688,6 +716,12 @@ class GroupLifecycle:
             stops = self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
             return stops or self._next_standby_probes(now_ns, next_op)
         return []
+
+    def advance_urgent(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Like `advance`, while the group waits for its dependents. Only the addresses of a lost group are removed."""
+        if self.phase in ACTIVE_PHASES:
+            return []
+        return self._next_address_removals(now_ns, next_op)
 
     def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
         """Probe the resources. The state of a script that is declared to have no status follows from its record."""
@@ -1125,12 +1159,16 @@ class GroupLifecycle:
     def _block(self, entry: ResourceState, now_ns: int) -> None:
         if self.phase is GroupPhase.BLOCKED:
             return
+        self.enter_blocked(now_ns, has_run=entry.has_run)
+        self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
+
+    def enter_blocked(self, now_ns: int, *, has_run: bool) -> None:
+        """Give up a stop. `has_run` tells whether what fails to stop was started or seen running on this node."""
         if self.phase in ACTIVE_PHASES:  # applies if an attempt that is still running succeeds
             self.after_stop, self.stop_reason = AfterStop.RELEASE, ("stop-fails", ())
-            self.failed |= entry.has_run
+            self.failed |= has_run
             self._require_stops(now_ns)
         self.enter_phase(GroupPhase.BLOCKED, now_ns)
-        self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
 
     def record_address_loss(self, ip: str, now_ns: int) -> bool:
         """Record that `ip` was removed externally, so that a running group adds it again.

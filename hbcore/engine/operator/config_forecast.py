@@ -86,7 +86,29 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
         steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
+    for name in current:
+        if _interrupts_services(state.groups[name], future):
+            planned = {step.subject for step in steps if not step.group}
+            restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
+            steps += [step for step in restarts if step.subject not in planned and _stays_ordered(future, step, name)]
     return steps
+
+
+def _interrupts_services(group: Group, future: EngineState) -> bool:
+    """True if the change removes the group, or stops or starts one of its services."""
+    if group.name not in future.groups:
+        return True
+    new = future.groups[group.name].definition
+    changed = (*list_stops(group.definition, new), *subtract(new.resources, group.definition.resources))
+    return any(resource.is_service for resource in changed)
+
+
+def _stays_ordered(future: EngineState, step: PlanStep, primary: str) -> bool:
+    """True unless the change keeps `primary`, but ends its order with the step's group."""
+    name = step.subject
+    while name not in ("", primary):
+        name = future.groups[name].definition.ordered_primary
+    return name == primary or primary not in future.groups
 
 
 def _require_return_nodes(state: EngineState, future: EngineState, restore: Sequence[StateChange], now_ns: int) -> None:

@@ -1,15 +1,23 @@
 """Plan `hbctl maintenance on` and `off` for the cluster, a node or a group.
 
 Every scope comes down to a set of groups, which `hbcore.engine.policy.maintenance` freezes. A node in maintenance also
-receives no groups. The scope of an undo consists of the groups and nodes in its record.
+receives no groups. The scope of an undo consists of the groups and nodes in its record. The maintenance of an
+ordered dependent includes its primary, which could neither stop nor recover without stopping it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE, encode_maintenance
-from hbcore.engine.policy import maintenance
+from hbcore.engine.operator.overrides import (
+    FROZEN_OVERRIDE,
+    NODE_MAINTENANCE_OVERRIDE,
+    MaintenanceOverride,
+    encode_maintenance,
+)
+from hbcore.engine.policy import dependents, maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.heartbeat import GroupRunState
@@ -23,7 +31,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     if refusal := _check_scope(state, command) or _check_cluster(state, command, now_ns):
         return refusal
     steps, overrides, awaited = [], [], set[str]()
-    for group in _select_groups(state, command):
+    for group in _include_primaries(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
         states = _live_states(state, group, now_ns)
         if (current is not None and not current.ending) or (
@@ -64,10 +72,11 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         return refusal
     steps, overrides = [], []
     warnings: list[tuple[str, MessageArgs]] = []
-    for group in _select_groups(state, command):
-        current = state.maintenance_of(group.name)
-        if current is None or command.node not in ("", current.owner):
-            continue
+    ending = _select_ending(state, command)
+    for name, current in ending.items():
+        group = state.groups[name]
+        if dependent := _find_frozen_dependent(state, group, ending):
+            return _refuse(command, "maintenance-of-dependent", group=name, dependent=dependent)
         if state.is_in_maintenance(current.owner) and current.owner not in _select_nodes(state, command):
             return _refuse(command, "maintenance-of-node", group=group.name, node=current.owner)
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
@@ -77,11 +86,11 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
     for name in _select_unknown_groups(state, command):
-        if current := state.maintenance_of(name):
+        if unknown := state.maintenance_of(name):
             # Only a node that has the group completes the exit, so without such a server the override is removed here.
             code, _ = maintenance.find_unknown_group_obstacle(state, name, now_ns)
-            value = encode_maintenance(current.owner, ending=True) if code else ""
-            steps.append(PlanStep("override", name, current.owner, code="plan-maintenance-off-unknown"))
+            value = encode_maintenance(unknown.owner, ending=True) if code else ""
+            steps.append(PlanStep("override", name, unknown.owner, code="plan-maintenance-off-unknown"))
             overrides.append((FROZEN_OVERRIDE, name, value, 0))
     for node in _select_nodes(state, command):
         if state.is_in_maintenance(node):
@@ -130,6 +139,37 @@ def _select_groups(state: EngineState, command: Command) -> list[Group]:
     if command.verb is CommandVerb.UNDO:
         return [state.groups[name] for name in _list_restored(command, SettingKind.GROUP_MAINTENANCE)]
     return [group for name, group in state.groups.items() if command.group in ("", name)]
+
+
+def _include_primaries(state: EngineState, groups: list[Group]) -> list[Group]:
+    names = {other.name for group in groups for other in (group, *dependents.list_primaries(state, group))}
+    return [group for name, group in state.groups.items() if name in names]
+
+
+def _select_ending(state: EngineState, command: Command) -> dict[str, MaintenanceOverride]:
+    """Return the overrides that the command ends, by group. A primary stays frozen for its node or other dependents."""
+    ending = {}
+    for group in _select_groups(state, command):
+        current = state.maintenance_of(group.name)
+        if current is not None and command.node in ("", current.owner):
+            ending[group.name] = current
+    if command.group not in ending:
+        return ending
+    for primary in dependents.list_primaries(state, state.groups[command.group]):
+        current = state.maintenance_of(primary.name)
+        if current is None or state.is_in_maintenance(current.owner) or _find_frozen_dependent(state, primary, ending):
+            break
+        ending[primary.name] = current
+    return ending
+
+
+def _find_frozen_dependent(state: EngineState, group: Group, ending: Container[str]) -> str:
+    """Return the display name of an ordered dependent that stays in maintenance; "" if there is none."""
+    for other in dependents.list_dependents(state, group):
+        current = state.maintenance_of(other.name)
+        if current is not None and not current.ending and other.name not in ending:
+            return other.definition.display_name
+    return ""
 
 
 def _select_unknown_groups(state: EngineState, command: Command) -> list[str]:

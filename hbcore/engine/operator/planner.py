@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from functools import cache
-from itertools import dropwhile
+from itertools import dropwhile, takewhile
 
 from msgspec.structs import replace
 
@@ -35,7 +35,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
-from hbcore.engine.policy import constraints, eligibility, forced_quorum, health, influence, replication
+from hbcore.engine.policy import constraints, dependents, eligibility, forced_quorum, health, influence, replication
 from hbcore.engine.policy.placement import FAILBACK_DAMPED, FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.target_placement import (
     Assumptions,
@@ -314,7 +314,7 @@ def _build_failback_step(
 
 
 def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
-    """Extend the plan with every other start and move by which it changes the target placement."""
+    """Extend the plan with every other stop, start and move by which it changes the target placement."""
     if plan.command.verb in SELF_CONTAINED_VERBS:
         return plan
     before = place_groups(state, now_ns)
@@ -331,12 +331,46 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
             added.append(PlanStep("move", name, source, target, code=code))
         else:
             added.append(PlanStep("start", name, target))
+    stops = _build_dependent_stops(
+        state, plan, [name for name in targets if before[name] and not targets[name]], now_ns
+    )
+    expected = [(step.subject, step.to or step.node) for step in added] + [(step.subject, "") for step in stops]
     return replace(
         plan,
-        steps=(*plan.steps, *added),
+        steps=(*stops, *plan.steps, *added),
         warnings=tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, added)))),
-        expected=(*plan.expected, *((step.subject, step.to or step.node) for step in added)),
+        expected=(*plan.expected, *expected),
     )
+
+
+def _build_dependent_stops(state: EngineState, plan: CommandPlan, unplaced: list[str], now_ns: int) -> list[PlanStep]:
+    """Return the stops of the ordered dependents among the groups that the plan leaves without a target."""
+    planned = {step.group or step.subject for step in plan.steps if step.kind == "stop"}
+    reachable = {state.node_name, *state.live_peers(now_ns)}
+    steps = []
+    for name in unplaced:
+        group = state.groups[name]
+        node = find_active_node(state, group, now_ns)
+        if group.primaries and node in reachable and name not in planned and not group.frozen:
+            steps.append(PlanStep("stop", name, node, code="plan-stops-with-primary"))
+    return steps
+
+
+def forecast_dependent_restarts(state: EngineState, primary: Group, now_ns: int) -> list[PlanStep]:
+    """Return a restart for each active, ordered dependent, or a stop if it needs another group that is not running."""
+    steps = []
+    for group in dependents.list_dependents(state, primary):
+        node = find_active_node(state, group, now_ns)
+        if not node or not state.is_enabled(group.name):
+            continue
+        chain = [group, *dependents.list_primaries(state, group)]
+        restarted = takewhile(lambda member: member is not primary, chain)
+        needed = {name for member in restarted for name in member.definition.starts_after}
+        if all(find_active_node(state, state.groups[name], now_ns) for name in needed):
+            steps.append(PlanStep("move", group.name, node, node, code="plan-restarts-with-primary"))
+        else:
+            steps.append(PlanStep("stop", group.name, node, code="plan-stops-with-primary"))
+    return steps
 
 
 def _explain_move(state: EngineState, group: Group, source: str, target: str) -> str:
@@ -823,7 +857,8 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
     step = PlanStep("move", group.name, owner, owner, code=code, args=args)
     value = restart.build_request(state, group, owner, services[0])
     request = (restart.RESTART_OVERRIDE, group.name, value, state.unix_s(now_ns) + restart.REQUEST_LIFETIME_S)
-    return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))
+    steps = (step, *forecast_dependent_restarts(state, group, now_ns))
+    return CommandPlan(command, steps, overrides=(request,), expected=tuple((item.subject, item.to) for item in steps))
 
 
 def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> CommandPlan:

@@ -171,7 +171,7 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
 
 
 def _check_other_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Like `_check_planned_locations`, for the groups that start or move because the command's own group does."""
+    """Like `_check_planned_locations`, for the groups that stop, start or move with the command's own group."""
     others = [(name, node) for name, node in pending.plan.expected if name != pending.plan.command.group]
     return _check_locations(state, pending, others, now_ns)
 
@@ -181,7 +181,9 @@ def _check_locations(
 ) -> Iterator[Unmet]:
     for name, node in expected:
         group = state.groups[name]
-        if not is_started_on(state, group, node, now_ns):
+        if not node:
+            yield from _find_unstopped(state, group, now_ns)
+        elif not is_started_on(state, group, node, now_ns):
             states = _current_states(state, group, now_ns)
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
@@ -303,7 +305,8 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
 
 def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the group's owner has answered that it carried out this very request."""
-    ((_, name, request, _),), ((_, node),) = pending.plan.overrides, pending.plan.expected
+    ((_, name, request, _),) = pending.plan.overrides
+    node = dict(pending.plan.expected)[name]
     stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, name))
     if token and token != parse_value(request)[1]:
         yield _unmet("command-superseded", final=True, subject=name)

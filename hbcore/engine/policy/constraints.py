@@ -6,7 +6,7 @@
 
 A group that is colocated with another is its "dependent". It counts as a part of its "primary", the group at the end
 of that chain, and so do its anti-colocations. Of two primaries that must stay apart, the one listed later in
-haresources gives way. A constraint never stops a running group.
+haresources gives way. Only `runs_with` and `starts_after` together stop a running group (see `dependents`).
 
 All functions are pure: the caller supplies the locations, and the nodes that can run each group.
 """
@@ -141,13 +141,19 @@ def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions])
             for group in groups
             if group.name not in stranded and any(find_blockers(group, targets[group.name], targets.__getitem__))
         }
-        if not newly_stranded:
+        stopped = {
+            group.name: NodeOptions()
+            for group in groups
+            if group.ordered_primary and targets[group.name] not in ("", targets[group.ordered_primary])
+        }
+        if not newly_stranded and not stopped:
             return targets
+        options = {**options, **stopped}
         stranded |= newly_stranded
 
 
 def _sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
-    """Return the groups so that each follows the first one with which it is colocated."""
+    """Return the groups so that each follows the one with which it is colocated."""
     by_name = {group.name: group for group in groups}
     ordered: dict[str, GroupDef] = {}
     for group in groups:

@@ -15,7 +15,7 @@ from hbcore.engine.groups.blockers import (
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import constraints, health, replication
+from hbcore.engine.policy import constraints, dependents, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState, definition_differs
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
@@ -162,6 +162,8 @@ def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: in
     A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
     """
     blockers = constraints.find_blockers(group.definition, node, lambda name: state.running_node(name, now_ns))
+    if node == state.node_name and not dependents.may_start(state, group):
+        blockers = chain(blockers, [Blocker.AFTER])
     if (
         node == state.node_name
         and any(map(state.maintenance_of, group.definition.runs_with))

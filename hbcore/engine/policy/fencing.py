@@ -269,20 +269,24 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if this node could run the group or, for a removed one, a group that waits for its resources."""
     groups = _list_waiting_groups(state, group)
-    ignored = set(NOT_STOPPED_BLOCKERS)
-    if _is_blocked_beside_primary(state, peer, group, now_ns):
-        ignored.add(Blocker.TOGETHER)
+    ignored = NOT_STOPPED_BLOCKERS | _list_lifted_constraints(state, peer, group, now_ns)
     return any(not eligibility.find_local_blocker(state, other, now_ns, ignored) for other in groups)
 
 
-def _is_blocked_beside_primary(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if the peer has failed to stop a dependent, and fencing it would also move the groups that it runs with."""
+def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> set[Blocker]:
+    """Return the constraints of a dependent that is blocked on the peer, if fencing would move its primary too."""
     report = peer.group_report(group.wire_id)
     if not group.definition.runs_with or report is None or not report.is_blocked:
-        return False
-    if any(primary.definition.takeover_delay_ns for primary in influence.list_primaries(state, group)):
-        return False
-    return all(state.running_node(name, now_ns) == peer.name for name in group.definition.runs_with)
+        return set()
+    primary = influence.find_primary(state, group)
+    if primary.definition.takeover_delay_ns:
+        return set()
+    if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
+        return {Blocker.TOGETHER}
+    is_held_up = bool(group.primaries) and peer.name in state.blocked_nodes(primary)
+    if is_held_up and _is_wanted_here(state, peer, primary, now_ns):
+        return {Blocker.TOGETHER, Blocker.AFTER}
+    return set()
 
 
 def _list_waiting_groups(state: EngineState, group: Group) -> list[Group]:
@@ -460,8 +464,8 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     """
     # A node that waits for this very fencing reports that it is not ready.
     ignored = {Blocker.PEER_NOT_READY}
-    if any(_is_blocked_beside_primary(state, peer, group, now_ns) for group in groups):
-        ignored.add(Blocker.TOGETHER)
+    for group in groups:
+        ignored |= _list_lifted_constraints(state, peer, group, now_ns)
     nodes_ahead = sum(
         any(
             name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)

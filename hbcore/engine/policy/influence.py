@@ -26,24 +26,24 @@ class DependentLoss(NamedTuple):
 
 
 def list_dependents(state: EngineState, group: Group) -> list[Group]:
-    """Return the groups that run with this one, directly or not, and that have an influence on its placement."""
+    """Return the groups that run with this one, directly or not, and that no operator has stopped."""
     found: dict[str, Group] = {}
     pending = [group.name]
     while pending:
         for name in state.constraint_index.dependents.get(pending.pop(), ()):
             dependent = state.groups[name]
-            if name in found or not _has_influence(state, dependent):
+            if name in found or not state.is_enabled(name):
                 continue
             found[name] = dependent
             pending.append(name)
     return list(found.values())
 
 
-def list_primaries(state: EngineState, group: Group) -> list[Group]:
-    """Return the group at the end of each chain of `runs_with`. A group without that option is its own primary."""
+def find_primary(state: EngineState, group: Group) -> Group:
+    """Return the group at the end of the chain of `runs_with`. A group without that option is its own primary."""
     if not group.definition.runs_with:
-        return [group]
-    return [primary for name in group.definition.runs_with for primary in list_primaries(state, state.groups[name])]
+        return group
+    return find_primary(state, state.groups[group.definition.runs_with[0]])
 
 
 def must_keep_failure(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -52,13 +52,10 @@ def must_keep_failure(state: EngineState, group: Group, now_ns: int) -> bool:
     The primary would otherwise move from node to node forever, in search of one that can run them all.
     """
     has_failure = group.lifecycle.failed or group.lifecycle.failed_earlier
-    if not has_failure or not group.definition.runs_with or not _has_influence(state, group):
+    if not has_failure or not group.definition.runs_with or not state.is_enabled(group.name):
         return False
-    return any(
-        not state.running_node(dependent.name, now_ns)
-        for primary in list_primaries(state, group)
-        for dependent in list_dependents(state, primary)
-    )
+    dependents = list_dependents(state, find_primary(state, group))
+    return any(not state.running_node(dependent.name, now_ns) for dependent in dependents)
 
 
 def estimate_losses(
@@ -132,14 +129,6 @@ def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) 
         if now_ns - max(other.fault_since_ns, ready_ns) >= state.lease.grace_ns:
             return True
     return False
-
-
-def _has_influence(state: EngineState, dependent: Group) -> bool:
-    """False if an operator has stopped the dependent, or if its primaries could leave for different nodes."""
-    if not state.is_enabled(dependent.name):
-        return False
-    first, *others = list_primaries(state, dependent)
-    return all(state.rank_nodes(other) == state.rank_nodes(first) for other in others)
 
 
 def _count_lost(state: EngineState, barred: list[Group]) -> int:

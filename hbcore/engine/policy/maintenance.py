@@ -18,6 +18,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
+from hbcore.engine.policy import dependents
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -107,6 +108,7 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
         and not group.lifecycle.busy
         and not group.lifecycle.has_obsolete
         and not group.hooks.pending
+        and not dependents.must_stop(state, group)
         and not state.is_being_fenced(state.node_name)
         and not find_unfrozen_peers(state, group, now_ns)
     )

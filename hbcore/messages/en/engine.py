@@ -117,6 +117,8 @@ MESSAGES: dict[str, str] = {
     "leaving": "hbcored is shutting down on {node}: groups not in maintenance stop, and move where possible",
     "group-blocked": "blocked on all nodes because a resource failed to stop on {node}. Stop the resource manually, "
     "then run `hbctl group cleanup {group}`",
+    "blocked-by-dependent": "{group} keeps its storage on {node}, because its dependent {dependent} failed to stop. "
+    "Stop that group's resources manually, then run `hbctl group cleanup {dependent}`",
     "stopping-because": "stopping: {reason}",
     # -- Operator commands ---------------------------------------------------------------------------------------------
     "asked-standby": "standby requested for {about} ({scope})",
@@ -208,6 +210,8 @@ MESSAGES: dict[str, str] = {
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
     "if that node is down",
     "why-waits-for-group": "waiting for {starts_after} to start",
+    "why-primary-stops": "the group that it depends on is stopping, restarting or stopped",
+    "why-awaits-dependents": "waiting for {dependents} to stop",
     "why-follows-group": "colocated with {runs_with}",
     "why-dependent-cannot-run": "avoids a node on which a colocated group ({dependents}) has failed or cannot run. "
     "Repair that group and clean it up, or stop it",
@@ -372,6 +376,8 @@ MESSAGES: dict[str, str] = {
     "maintenance-mixed-versions": "{node} runs another version of hbcored. Finish the upgrade first",
     "maintenance-one-scope": "name either a node or a group, not both",
     "maintenance-of-node": "{group} is on {node}, which is in maintenance. Run `hbctl maintenance off --node {node}`",
+    "maintenance-of-dependent": "{dependent} is in maintenance and depends on {group}. Run "
+    "`hbctl maintenance off --group {dependent}` first",
     "already-in-maintenance": "maintenance is already on",
     "not-in-maintenance": "maintenance is not on",
     "group-in-maintenance": "{group} is in maintenance. Run `hbctl maintenance off` first",
@@ -518,6 +524,8 @@ MESSAGES: dict[str, str] = {
     "plan-failback-wait-reset": "recent failbacks no longer lengthen the wait before the next one",
     "plan-start-if-vip-free": "only if {other} no longer holds the virtual IP",
     "plan-confirm-removed-node": "you confirm that the removed node {node} no longer runs the group",
+    "plan-stops-with-primary": "stops first, because it depends on a group that stops or leaves",
+    "plan-restarts-with-primary": "stops first and starts again, because it depends on a group that is interrupted",
     "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",

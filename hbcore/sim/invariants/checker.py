@@ -10,8 +10,8 @@
     L3  A live peer is not declared lost.
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     D   DRBD loses no acknowledged write (see `replication`).
-    O   A service starts after its predecessors, and a group is idle only after its last stop (see `start_order`).
     M   A group with manual failover is not taken over without a command (see `manual_failover`).
+    O   Services start in order, dependents stop first, and an idle group has stopped completely (see `start_order`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 

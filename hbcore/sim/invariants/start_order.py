@@ -4,17 +4,20 @@ The check uses what really runs on the machine, not what the engine believes. A 
 its absence counts only if the cluster has stopped it.
 
 A group that is reported as stopped may start on a peer. It must therefore have no resource that may be running.
+
+No service stops under an ordered dependent that the cluster has started, and no such dependent starts after that stop
+(docs/decisions/0057). Only a primary without storage may proceed once the dependent's stop has failed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.model.config import GroupDef
-from hbcore.model.effects import Effect, RunOperation, WriteRecord
+from hbcore.model.effects import Effect, RecordStage, RunOperation, WriteRecord
 from hbcore.model.heartbeat import GroupRunState
 
 if TYPE_CHECKING:
@@ -39,6 +42,8 @@ class StartOrderChecker:
             if type(effect) is not RunOperation:
                 continue
             name = effect.resource.name
+            if effect.operation == "stop" and effect.resource.is_service:
+                self._check_dependents(machine, engine, effect)
             if effect.operation == "stop":
                 self._stopped.add((machine.name, effect.group, name))
             elif effect.operation == "start" or _is_running(machine, effect.group, name):
@@ -50,6 +55,28 @@ class StartOrderChecker:
                 self._record_violation("O", effect.group, f"{machine.name} started {name} without a record")
             if effect.resource.is_service and not _is_running(machine, effect.group, name):
                 self._check_order(machine, engine.state.groups[effect.group].definition, name)
+                self._check_primaries(machine, engine, effect)
+
+    def _check_dependents(self, machine: SimMachine, engine: Engine, stop: RunOperation) -> None:
+        has_storage = engine.state.groups[stop.group].definition.has_storage
+        for name, record in machine.kernel.records.items():
+            if all(primary.name != stop.group for primary in _iter_primaries(engine, name)):
+                continue
+            lifecycle = engine.state.groups[name].lifecycle
+            if not has_storage and (lifecycle.has_failed_stop or lifecycle.phase is GroupPhase.BLOCKED):
+                continue
+            for entry in record.resources:
+                is_managed = entry.stage not in (RecordStage.SUSPECTED, RecordStage.FOUND)
+                if is_managed and _is_running(machine, name, entry.name):
+                    text = f"{machine.name} stopped {stop.resource.name} while {entry.name} of {name} was running"
+                    self._record_violation("O", stop.group, text)
+
+    def _check_primaries(self, machine: SimMachine, engine: Engine, start: RunOperation) -> None:
+        for primary in _iter_primaries(engine, start.group):
+            for resource in primary.resources:
+                if resource.is_service and (machine.name, primary.name, resource.name) in self._stopped:
+                    text = f"{machine.name} started {start.resource.name} before {resource.name} of {primary.name}"
+                    self._record_violation("O", start.group, text)
 
     def _check_order(self, machine: SimMachine, group: GroupDef, name: str) -> None:
         services = [resource.name for resource in group.resources if resource.is_service]
@@ -65,6 +92,12 @@ class StartOrderChecker:
             is_arriving = later in machine.world.shared_services and holders.get(later, group.name) != group.name
             if _is_running(machine, group.name, later) and not is_arriving:
                 self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
+
+
+def _iter_primaries(engine: Engine, name: str) -> Iterator[GroupDef]:
+    groups = engine.state.groups
+    while name in groups and (name := groups[name].definition.ordered_primary):
+        yield groups[name].definition
 
 
 def _appears_stopped(lifecycle: GroupLifecycle) -> bool:

@@ -232,6 +232,7 @@ FIELDS: dict[type, FieldSpec] = {
             "maintenance_seq": int,
             "decision": str,
             "conflict": AddressConflict,
+            "primaries": tuple,
             "stray_address": bool,
             "slow_stop_ns": int,
             "fault_since_ns": int,

@@ -126,5 +126,6 @@ def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream
             return [*others, replace(group, checks=CHECKS, hooks=HOOKS)]
         case EditKind.ADD_CONSTRAINT:
             prerequisite = rng.choice([other.name for other in others if not (other.starts_after or other.runs_with)])
-            return [*others, replace(group, **{rng.choice(("starts_after", "runs_with")): (prerequisite,)})]
+            kinds = rng.choice((["starts_after"], ["runs_with"], ["starts_after", "runs_with"]))
+            return [*others, replace(group, **dict.fromkeys(kinds, (prerequisite,)))]
     return [*others, build_group(group.prefer, first, *rest, exclusive=group.exclusive)]

@@ -47,6 +47,8 @@ def draw_plan(seed: int, size: int = 0, *, manual: bool = False) -> RunPlan:
     constraint_rng = RandomStream(seed, "relations")
     if constraint_rng.chance(0.3):
         config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
+    elif constraint_rng.chance(0.2):
+        config = with_constraint(config, "runs_with", "starts_after")
     config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
     plan = draw_majority_plan(seed, config)
     pause_rng = RandomStream(seed, "pause")  # the plan's own pauses are rare, and skipped with a watchdog

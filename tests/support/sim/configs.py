@@ -73,7 +73,10 @@ def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
-def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
-    """Return the configuration with a constraint from each group to the previous one. `kind` is one of `RELATIONS`."""
-    groups = [replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)]
+def with_constraint(config: ClusterConfig, *kinds: str) -> ClusterConfig:
+    """Return the configuration with constraints from each group to the previous one. `kinds` are among `RELATIONS`."""
+    groups = [
+        replace(group, **dict.fromkeys(kinds, (previous.name,)))
+        for previous, group in itertools.pairwise(config.groups)
+    ]
     return replace(config, groups=(config.groups[0], *groups))

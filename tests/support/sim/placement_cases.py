@@ -61,7 +61,8 @@ def _draw_constraints(rng: RandomStream, groups: list[GroupDef]) -> tuple[GroupD
     for number, name in enumerate(order[1:], 1):
         other = rng.choice(order[:number])
         if rng.chance(0.25):
-            by_name[name] = replace(by_name[name], runs_with=(other,))
+            starts_after = (other,) if number % 2 else ()
+            by_name[name] = replace(by_name[name], runs_with=(other,), starts_after=starts_after)
             colocated[name] |= colocated[other]
         elif rng.chance(0.25):
             by_name[name] = replace(by_name[name], starts_after=(other,))

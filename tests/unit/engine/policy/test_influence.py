@@ -250,18 +250,6 @@ def test_chain_returns_to_the_node_that_runs_most_of_it() -> None:
     assert sim.visited == ["node1", "node2", "node1"]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("prefer", "expected"), [(("node1", "node3", "node2"), "node1"), (("node1", "node2", "node3"), "node2")]
-)
-def test_failure_does_not_separate_two_primaries(prefer: tuple[str, ...], expected: str) -> None:
-    sim = ColocatedGroups(3, 0, {APP: {"runs_with": (DB, THIRD)}, THIRD: {"prefer": prefer}})
-    sim.set_behavior(FAILS_TO_START, "node1")
-    sim.run(3)
-    sim.set_behavior(AgentBehavior(), "node1")
-    assert sim.run(20) == (expected, expected)
-
-
 @pytest.mark.system
 def test_failback_waits_for_the_mandatory_check_of_a_dependent() -> None:
     check = CheckDef("backend", CheckKind.TCP, "192.0.2.1:80")

@@ -1,0 +1,237 @@
+"""A group that runs with and starts after another stops before it, and starts again afterward."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import SECOND, ConfigVersion, GroupDef, Resource, ResourcePolicy
+from hbcore.model.events import Actor, CommandReceived
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from tests.support.engine.state_cache import cached_state
+from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices
+from tests.support.sim.placement_cases import get_engine
+
+DISK, DB, APP = "httpd0", "httpd1", "httpd2"
+SERVICES = {DISK: "disk", DB: "db", APP: "app"}
+STOPS = ["-app@node1", "-db@node1", "-disk@node1"]
+FAILS_TO_STOP = AgentBehavior(failing=frozenset({"stop"}))
+SYSTEM = pytest.mark.system
+TOPOLOGIES = [
+    pytest.param((2, 0), id="pair"),
+    pytest.param((3, 1), id="witness", marks=SYSTEM),
+    pytest.param((3, 0), id="three", marks=pytest.mark.slow),
+]
+
+
+def starts(node: str) -> list[str]:
+    return [f"+{service}@{node}" for service in SERVICES.values()]
+
+
+class Chain:
+    """Three groups on node1. APP depends on DB, and DB on DISK. Each takes longer to stop than its primary."""
+
+    def __init__(
+        self,
+        topology: tuple[int, int],
+        *,
+        fencing: bool = False,
+        disk_agent: str = "Filesystem",
+        exclusive: tuple[str, ...] = (DISK, DB),
+    ) -> None:
+        config = with_constraint(build_cluster(topology[0], 3, topology[1]), "runs_with", "starts_after")
+        groups = []
+        for group in config.groups:
+            name = SERVICES[group.name]
+            agent = disk_agent if group.name == DISK else name
+            service = Resource(name, "script", agent, policy=ResourcePolicy(monitor_ns=SECOND))
+            groups.append(replace(group, resources=(group.resources[0], service), exclusive=group.name in exclusive))
+        self.config = replace(config, groups=tuple(groups), timing=PROFILES["wan"], version=ConfigVersion(1))
+        if fencing:
+            self.config = with_fence_devices(self.config)
+        self.checker = MajorityChecker()
+        self.world = SimWorld(self.config, self.checker)
+        self.owner = self.world.machines[0]
+        self.standby = self.world.machines[1]
+        for machine in self.world.machines:
+            for number, key in enumerate(SERVICES.items(), 1):
+                machine.agents[key] = AgentBehavior(SECOND // 4, number * SECOND // 4)
+            machine.boot()
+            machine.can_boot = False
+        assert self.run() == starts("node1")
+
+    def run(self, seconds: int = 20) -> list[str]:
+        """Advance the simulation, and return the services that have started (+) and ended (-), in order."""
+        changes = []
+        for _ in range(seconds * 10):
+            before = self._list_services()
+            self.world.run(0.1)
+            after = self._list_services()
+            changes += sorted(f"-{name}" for name in before - after) + sorted(f"+{name}" for name in after - before)
+        assert self.checker.violations == []
+        return changes
+
+    def _list_services(self) -> set[str]:
+        return {f"{name}@{machine.name}" for machine in self.world.machines for _, name in machine.kernel.services}
+
+    def command(self, verb: CommandVerb, group: str = "", node: str = "") -> PendingCommand:
+        engine = get_engine(self.standby)
+        plan = engine.plan(self.standby.now, Command(verb, node, group))
+        assert plan.refused == ""
+        self.standby.send_event(CommandReceived(1, plan, Actor(0, name="root")))
+        self.world.run(0.01)
+        return engine.pending_commands[1]
+
+    def edit(self, *groups: GroupDef) -> set[tuple[str, str]]:
+        """Load the groups on all nodes. Return the kind and subject of the forecast steps for whole groups."""
+        steps = forecast_change(get_engine(self.standby).state, ProposedGroups(groups, True), self.standby.now)
+        for machine in self.world.machines:
+            machine.load_config(replace(self.config, groups=groups, version=ConfigVersion(2)))
+        return {(step.kind, step.subject) for step in steps if not step.group}
+
+    def list_frozen(self) -> list[str]:
+        return [name for name, group in get_engine(self.owner).state.groups.items() if group.frozen]
+
+
+@cached_state
+def boot_chain(topology: tuple[int, int]) -> Chain:
+    return Chain(topology)
+
+
+@pytest.fixture(params=TOPOLOGIES)
+def sim(request: pytest.FixtureRequest) -> Chain:
+    return boot_chain(request.param)
+
+
+def test_standby_and_failback_stop_dependents_first(sim: Chain) -> None:
+    standby = sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run() == STOPS + starts("node2")
+    assert standby.done_ns
+    sim.command(CommandVerb.ONLINE, node="node1")
+    assert sim.run(30) == ["-app@node2", "-db@node2", "-disk@node2", *starts("node1")]
+
+
+def test_shutdown_stops_dependents_first(sim: Chain) -> None:
+    sim.owner.request_shutdown()
+    assert sim.run() == STOPS + starts("node2")
+
+
+def test_stop_and_start_of_the_primary_include_its_dependents(sim: Chain) -> None:
+    stop = sim.command(CommandVerb.STOP, DISK)
+    assert dict(stop.plan.expected) == dict.fromkeys(SERVICES, "")
+    assert sim.run() == STOPS
+    start = sim.command(CommandVerb.START, DISK)
+    assert dict(start.plan.expected) == dict.fromkeys(SERVICES, "node1")
+    assert sim.run() == starts("node1")
+    assert stop.done_ns
+    assert start.done_ns
+
+
+def test_restart_succeeds_only_when_the_dependents_run_again(sim: Chain) -> None:
+    restart = sim.command(CommandVerb.RESTART, DISK)
+    changes: list[str] = []
+    for _ in range(20):
+        changes += sim.run(1)
+        assert not restart.done_ns or changes == STOPS + starts("node1")
+    assert restart.done_ns
+
+
+def test_recovery_restarts_only_what_depends_on_the_failed_service(sim: Chain) -> None:
+    sim.owner.kernel.services.discard((DB, "db"))
+    assert sim.run() == ["-app@node1", "+db@node1", "+app@node1"]
+
+
+def test_lost_address_and_daemon_restart_stop_nothing(sim: Chain) -> None:
+    sim.owner.remove_address(sim.config.groups[0].addresses[0].ip)
+    assert sim.run(3) == []
+    sim.owner.kill_daemon()
+    assert sim.run(10) == []
+
+
+def test_order_survives_a_daemon_restart_during_the_stop(sim: Chain) -> None:
+    sim.owner.agents[APP, "app"] = AgentBehavior(stop_ns=3 * SECOND, status_ns=SECOND)
+    sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run(1) == []
+    sim.owner.kill_daemon()
+    assert sim.run(30) == STOPS + starts("node2")
+
+
+def test_edit_of_the_primary_restarts_its_dependents(sim: Chain) -> None:
+    disk, db, app = sim.config.groups
+    changed = replace(disk, resources=(disk.resources[0], replace(disk.resources[1], args=("/dev/sdb", "/srv"))))
+    assert sim.edit(changed, db, app) == {("move", DB), ("move", APP)}
+    assert sim.run() == STOPS + starts("node1")
+
+
+def test_deleted_groups_keep_their_order(sim: Chain) -> None:
+    app = replace(sim.config.groups[2], prefer=sim.config.resource_nodes, runs_with=(), starts_after=())
+    assert sim.edit(app) == {("stop", DISK), ("stop", DB), ("move", APP)}
+    changes = sim.run(30)
+    assert changes[:3] == STOPS
+    assert changes[-1] == "+app@node1"
+
+
+def test_failed_stop_keeps_the_storage_until_the_dependent_is_cleaned_up(sim: Chain) -> None:
+    sim.owner.agents[APP, "app"] = FAILS_TO_STOP
+    standby = sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run() == ["-db@node1"]  # it has no storage
+    assert standby.failed_ns
+    sim.owner.agents[APP, "app"] = AgentBehavior()
+    sim.command(CommandVerb.CLEANUP, APP)
+    assert sim.run() == ["-app@node1", "-disk@node1", *starts("node2")]
+
+
+@SYSTEM
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+@pytest.mark.parametrize("exclusive", [DISK, DB])
+def test_failed_stop_over_storage_fences_the_node(topology: tuple[int, int], exclusive: str) -> None:
+    sim = Chain(topology, fencing=True, exclusive=(exclusive,))
+    sim.owner.agents[DB, "db"] = FAILS_TO_STOP
+    sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run(60) == STOPS + starts("node2")
+    assert not sim.owner.powered
+
+
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_primary_without_storage_leaves_despite_a_failed_stop(topology: tuple[int, int]) -> None:
+    sim = Chain(topology, disk_agent="cache")
+    sim.owner.agents[DB, "db"] = FAILS_TO_STOP
+    sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run() == ["-app@node1", "-disk@node1", "+disk@node2"]
+
+
+def test_lost_quorum_removes_the_address_at_once_and_the_storage_last() -> None:
+    sim = Chain((3, 0), exclusive=(DB,))
+    sim.owner.agents[DB, "db"] = AgentBehavior(stop_ns=15 * SECOND)
+    for machine in sim.owner.peers:
+        machine.power_off()
+    changes = sim.run(6)
+    assert sim.config.groups[0].addresses[0].ip not in sim.owner.kernel.addresses
+    assert changes + sim.run(60) == STOPS
+
+
+def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
+    sim.command(CommandVerb.MAINTENANCE_ON, APP)
+    assert sim.run(5) == []
+    assert sim.list_frozen() == [DISK, DB, APP]
+    assert sim.owner.run_command("maintenance-off", "", DISK) == "maintenance-of-dependent"
+    sim.command(CommandVerb.MAINTENANCE_OFF, APP)
+    assert sim.run(10) == []
+    assert sim.list_frozen() == []
+
+
+def test_dependent_does_not_restart_on_storage_that_was_unmounted_in_maintenance(sim: Chain) -> None:
+    sim.command(CommandVerb.MAINTENANCE_ON, DISK)
+    sim.run(5)
+    sim.owner.kernel.services.discard((DISK, "disk"))
+    assert sim.run(7) == []
+    sim.owner.kernel.services.discard((APP, "app"))
+    assert sim.run(5) == []
+    sim.command(CommandVerb.MAINTENANCE_OFF, DISK)
+    assert sim.run() == ["-db@node1", *starts("node1")]
