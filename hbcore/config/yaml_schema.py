@@ -24,7 +24,7 @@ from hbcore.config.parsers import (
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
 from hbcore.duration import DURATION_PATTERN
 from hbcore.group_options import AFTER, BOOLEAN, GROUP_OPTIONS, GroupOption
-from hbcore.model.config import RELATIONS, SECRETS_DIR
+from hbcore.model.config import SECRETS_DIR
 from hbcore.model.timing import PROFILES
 
 Schema = dict[str, Any]
@@ -94,7 +94,9 @@ def _build_group() -> Schema:
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
         prefer=_ref("nodes"),
-        **dict.fromkeys(RELATIONS, _one_or_list(_SCALAR)),
+        never_with=_one_or_list(_SCALAR),
+        starts_after=_one_or_list(_SCALAR),
+        runs_with={**_one_or_list(_SCALAR), "maxItems": 1},
         checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},
         **{key: _build_option(option) for key, option in GROUP_OPTIONS.items()},
         hooks=_nullable(_record(hooks.EVENT_KEYS, **events)),

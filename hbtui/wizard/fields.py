@@ -73,8 +73,8 @@ def build_policy_fields(
         if has_option(option.name):
             fields += _build_option_fields(option, draft)
     constraints = (
-        FormField("starts-after", "Starts after", help="Starts after these groups, and stops before them."),
-        FormField("runs-with", "Runs with", help="Runs only on the same node as these groups."),
+        FormField("starts-after", "Starts after", help="Starts after these groups. Stops before one it runs with."),
+        FormField("runs-with", "Runs with", help="Runs only on the same node as this group."),
         FormField("never-with", "Never with", help="Avoids the nodes on which these groups run."),
     )
     for field in constraints:

@@ -25,7 +25,7 @@ VALID = [
     "guard: off",
     "timing: {keepalive: 200ms, deadtime: 1.5s, initdead: 2 min, grace: 5.5}",
     "groups:",
-    "groups: {g: {exclusive: 'no', failover: after 5m, runs_with: [a, b]}}",
+    "groups: {g: {exclusive: 'no', failover: after 5m, runs_with: a, starts_after: [a, b]}}",
     "groups: {g: {hooks: {active: [a, {run: b, timeout: 2m}]}}}",
     "groups: {g: {resources: {r: {monitor_interval: never, restarts: 0, check: {tcp: 'a:1'}, params: {mode: 0755}}}}}",
     "fencing: {n: [{together: [{agent: fence_apc, port: 1}]}, {agent: fence_apc, action: off}]}",

@@ -81,7 +81,18 @@ EDITS = {
     "reorder": Case(("fs", "db", "ip"), events=(Event(EventKind.REORDER, resource="fs"),)),
     "added-notifier": Case(("fs", "mail", "db"), events=(change("mail", Result.NOT_RUNNING, EventKind.ADD),)),
 }
-CASES = REGRESSIONS | EDITS | {f"seed-{seed}": draw_case(seed) for seed in range(SAMPLE_SIZE)}
+DEPENDENTS = {
+    "dependent-moves": Case(dependent=("db",), events=(STANDBY, Event(EventKind.STOP))),
+    "dependent-restarts": Case(
+        node_count=3,
+        dependent=("db",),
+        events=(change("fs", Result.ERR_GENERIC), Event(EventKind.SET_PARAMETER, resource="fs")),
+    ),
+    "dependent-is-found-alone": Case(dependent=("db",), initial=(State(0, "db"),)),
+    "dependent-causes-fencing": Case(dependent=("db",), faults=(fail_stop(),), events=(STANDBY,)),
+    "dependent-blocks": Case(dependent=("db",), fencing=False, faults=(fail_stop(),), events=(STANDBY,)),
+}
+CASES = REGRESSIONS | EDITS | DEPENDENTS | {f"seed-{seed}": draw_case(seed) for seed in range(SAMPLE_SIZE)}
 
 
 def test_rules_are_the_rows_of_the_documented_table() -> None:

@@ -218,7 +218,7 @@ def _render_group_table() -> str:
             "The order of preference after the node named in haresources. Unlisted nodes come last",
         ),
         "runs_with": (
-            group_list,
+            "group",
             NO_DEFAULT,
             "Run on the same node as the other group, and move with it. Do not start while it is not running",
         ),
@@ -230,7 +230,7 @@ def _render_group_table() -> str:
         "starts_after": (
             group_list,
             NO_DEFAULT,
-            "Start once the other group is running on any node. Keep running if it stops later",
+            "Start once the other group is running on any node. Stop before it only if `runs_with` names it too",
         ),
         "hooks": ("mapping", NO_DEFAULT, "[Commands to run](#hooks) when the group changes its state on a node"),
         "checks": (

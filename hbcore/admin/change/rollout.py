@@ -589,7 +589,8 @@ def has_moved(group: GroupStatus, move: PlannedEffect) -> bool:
     """
     if move.message is not None and move.message.code == "plan-moves-to-preferred":
         return group.node in (move.to, group.prefer[0])
-    return group.node != move.node
+    is_restart = move.to == move.node
+    return is_restart or group.node != move.node
 
 
 def find_start_failure(

@@ -55,7 +55,7 @@ class _PlacementTranslator:
         group_id = self._conversion.group_ids[group.name]
         self._ban_from_witnesses(group_id)
         for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
-            self._add_order(group_id, self._get_anchor(other))
+            self._add_order(group_id, self._get_anchor(other), symmetrical=other == group.ordered_primary)
         if group.runs_with:
             # Pacemaker would let this group's scores move the other one, so it gets no scores of its own.
             for other in group.runs_with:
@@ -130,10 +130,10 @@ class _PlacementTranslator:
             ban = self._add_location(f"{resource_id}-witness-{node}", resource_id, node, "-INFINITY")
             ban.set("resource-discovery", "never")
 
-    def _add_order(self, then: str, first: str) -> None:
-        """Let `then` wait for `first`, but keep running if that stops."""
+    def _add_order(self, then: str, first: str, *, symmetrical: bool = False) -> None:
+        """Let `then` wait for `first`. With `symmetrical` it stops before `first`, and otherwise keeps running."""
         attributes = {"id": f"{then}-after-{first}", "first": first, "then": then, "kind": "Mandatory"}
-        SubElement(self._conversion.constraints, "rsc_order", attributes, symmetrical="false")
+        SubElement(self._conversion.constraints, "rsc_order", attributes, symmetrical=str(symmetrical).lower())
 
     def _add_colocation(self, resource_id: str, relation: str, other: str, score: str) -> None:
         attributes = {"id": f"{resource_id}-{relation}-{other}", "rsc": resource_id, "with-rsc": other, "score": score}

@@ -28,7 +28,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         options: The options that take a single value, such as "failback", with the keys and values of hbcore.yaml
             (hbcored only).
         starts_after: The groups that must be running before it starts.
-        runs_with: The groups with which it shares a node.
+        runs_with: The group with which it shares a node. Only Pacemaker accepts several.
         never_with: The groups with which it does not share a node.
         policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml. RESOURCE may also be a
             position in the resulting start order, counted from 1. Pacemaker adds the keys "promote_timeout",

@@ -39,7 +39,8 @@ def apply_constraints(
 ) -> tuple[GroupDef, ...]:
     """Return the groups with their constraints, given the `entries` of each group by name.
 
-    Constraints that name an unknown group, form a cycle or contradict each other are reported and omitted.
+    Constraints that name an unknown group, form a cycle or contradict each other are reported and omitted. So is
+    a second group in `runs_with`.
     """
     names = {group.title: group.name for group in groups if group.title} | {group.name: group.name for group in groups}
     position = {group.name: number for number, group in enumerate(groups)}
@@ -53,6 +54,8 @@ def apply_constraints(
                 report.error(target.line, "constraint-unknown-group", kind=kind, value=target.word, closest=suggestion)
             elif other == name:
                 report.error(target.line, "constraint-self-reference", kind=kind, group=name)
+            elif kind == "runs_with" and graph[name][kind] and other not in graph[name][kind]:
+                report.error(target.line, "constraint-one-primary", group=name, first=graph[name][kind][0], other=other)
             elif kind == "never_with":
                 later, earlier = (name, other) if position[name] > position[other] else (other, name)
                 apart.append((target.line, later, earlier))

@@ -16,7 +16,7 @@
         failover: after 5m                   # and the other options in hbcore.group_options
         checks: [proxy]                      # a node is eligible only while these pass
         prefer: [node4, node2]               # takeover order after the node named in haresources
-        runs_with: web                       # run on the same node as this group, or list of groups
+        runs_with: web                       # run on the same node as this group
         never_with: mail                     # run on a different node than this group, if there is one
         starts_after: ldap                   # start once this group is running
         hooks: {active: /usr/local/bin/promote}   # see hooks.py

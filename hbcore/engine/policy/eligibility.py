@@ -162,7 +162,7 @@ def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: in
     A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
     """
     blockers = constraints.find_blockers(group.definition, node, lambda name: state.running_node(name, now_ns))
-    if node == state.node_name and not dependents.may_start(state, group):
+    if node == state.node_name and group.definition.ordered_primary and not dependents.may_start(state, group):
         blockers = chain(blockers, [Blocker.AFTER])
     if (
         node == state.node_name

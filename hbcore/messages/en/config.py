@@ -452,8 +452,10 @@ YAML = {
     "sh -c 'COMMAND'",
     "run-user-bad": "`user` must be a user name, such as nobody",
     "too-many-hooks": "more than {limit} {event} hooks: combine them in a script",
-    "constraint-bad": "`{kind}` takes the name of another group, or a list of names",
+    "constraint-bad": "`{kind}` takes the name of another group. `starts_after` and `never_with` also take a list",
     "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
+    "constraint-one-primary": "`runs_with` takes one group, but {group} has {first} and {other}. Keep one, and let "
+    "that group run with the other",
     "constraint-self-reference": "`{kind}` of {group} refers to the group itself",
     "constraint-cycle": "circular dependency between {group} and {other}: remove this `{kind}`",
     "constraint-conflict": "{group} cannot run both together with and apart from {other}: remove `runs_with` or "

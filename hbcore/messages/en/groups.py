@@ -47,7 +47,7 @@ MESSAGES: dict[str, str] = {
     "group-option-delay": "{option} delay",
     # Other options of `hbctl group`
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
-    "help-group-runs-with": "groups whose node this one follows; it does not start without them",
+    "help-group-runs-with": "the group whose node this one follows; it does not start without it",
     "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is "
     "left)",
     "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
@@ -137,6 +137,8 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
+    "group-storage-needed": "{dependent} depends on the storage of {group}. Delete {dependent} first, or remove its "
+    "constraints with `hbctl constraint remove`",
     "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",
     "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
     "the check from it and add one with another --name.",

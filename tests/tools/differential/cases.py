@@ -15,6 +15,7 @@ NOTIFIER = "mail"
 SERVICES = ("fs", "db", "app")
 ALWAYS = 1_000_000  # value of `Fault.times`
 EDIT_PROBABILITY = 0.3
+DEPENDENT_PROBABILITY = 0.1
 
 
 class Result(IntEnum):
@@ -112,12 +113,13 @@ class Event(Struct, frozen=True):
 
 
 class Case(Struct, frozen=True):
-    """A cluster with one group, which prefers the nodes in order and does not fail back.
+    """A cluster with a group that prefers the nodes in order and does not fail back.
 
     Attributes:
         resources: The group's resources in start order, including those that an event adds.
         initial: What the probes find at boot. Everything else is stopped.
         events: Each happens once the cluster is stable, provided that the group runs.
+        dependent: The last of `resources`, which form a second group. It runs with and starts after the first.
     """
 
     resources: tuple[str, ...] = ("fs", "db")
@@ -129,12 +131,15 @@ class Case(Struct, frozen=True):
     initial: tuple[State, ...] = ()
     faults: tuple[Fault, ...] = ()
     events: tuple[Event, ...] = ()
+    dependent: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         lines = [
             f"{' '.join(self.resources)}; nodes={self.node_count} fencing={self.fencing} exclusive={self.exclusive} "
             f"on_fail={self.on_fail} restarts={self.restarts}"
         ]
+        if self.dependent:
+            lines.append(f"  dependent: {' '.join(self.dependent)}")
         for title, items in (("initial:", self.initial), ("faults:", self.faults), ("events:", self.events)):
             if items:
                 lines.append(f"  {title:9} {' | '.join(map(str, items))}")
@@ -151,9 +156,40 @@ class Case(Struct, frozen=True):
 
 
 def draw_case(seed: int) -> Case:
+    if RandomStream(seed, "differential-kind").chance(DEPENDENT_PROBABILITY):
+        return draw_dependent_case(seed)
     case = _Generator(seed).draw_case()
     rng = RandomStream(seed, "differential-edit")  # a stream of its own leaves the rest of the case as it is
     return _insert_edit(case, rng) if rng.chance(EDIT_PROBABILITY) else case
+
+
+def draw_dependent_case(seed: int) -> Case:
+    """Draw a case with two groups. The first has the storage, and no service fails often enough to leave its node."""
+    rng = RandomStream(seed, "differential-dependent")
+
+    def draw_event() -> Event:
+        service = rng.choice(SERVICES)
+        status = rng.choice((Result.NOT_RUNNING, Result.ERR_GENERIC))
+        return rng.weighted_choice(
+            [
+                (Event(EventKind.CHANGE, (State(0, service, status),)), 3),
+                (Event(EventKind.SET_PARAMETER, resource=service), 2),
+                (Event(EventKind.STANDBY), 3),
+                (Event(EventKind.POWER_OFF), 1),
+                (Event(EventKind.STOP), 1),
+            ]
+        )
+
+    failed_stop = Fault("node1", rng.choice(SERVICES), Operation.STOP, Result.TIMEOUT, rng.choice((1, ALWAYS)))
+    return Case(
+        SERVICES,
+        node_count=rng.choice((2, 3)),
+        fencing=rng.chance(0.65),
+        restarts=3,
+        faults=(failed_stop,) if rng.chance(0.4) else (),
+        events=tuple(draw_event() for _ in range(rng.choice((1, 2, 3)))),
+        dependent=SERVICES[rng.choice((1, 2)) :],
+    )
 
 
 def _insert_edit(case: Case, rng: RandomStream) -> Case:

@@ -34,6 +34,7 @@ from tests.tools.differential.cases import ADDRESS, NOTIFIER, SAYS_STOPPED, Case
 from tests.tools.differential.subject import Action, Machines, Subject
 
 GROUP = "group"
+AGENTS = {NOTIFIER: "heartbeat:MailTo", "fs": "heartbeat:ZFS"}  # the engine recognizes notifiers and storage
 VIP = "192.168.100.100"
 # Most of the CPU time goes into heartbeats, so they are rare.
 TIMING = Timing(keepalive_ns=SECOND, warntime_ns=3 * SECOND, deadtime_ns=5 * SECOND, deadping_ns=5 * SECOND)
@@ -74,12 +75,22 @@ class SimulatedHbcored(Subject):
             case.nodes,
             (LinkConfig(SERVICE_INTERFACE, Media.MCAST, SERVICE_INTERFACE, "225.100.0.1", 694),),
             (PING_NODE_IP,) if case.node_count == 2 else (),
-            (GroupDef(GROUP, case.nodes, tuple(map(self._build_resource, resources)), case.exclusive),),
+            self._build_groups(resources),
             TIMING,
             auto_failback=False,
             fencing=tuple(FenceDevice(node, "fence_sim") for node in case.nodes if case.fencing),
             version=self._version,
         )
+
+    def _build_groups(self, resources: Sequence[str]) -> tuple[GroupDef, ...]:
+        case = self.case
+        own = tuple(self._build_resource(name) for name in resources if name not in case.dependent)
+        primary = GroupDef(GROUP, case.nodes, own, case.exclusive)
+        if not case.dependent:
+            return (primary,)
+        others = tuple(self._build_resource(name) for name in resources if name in case.dependent)
+        dependent = GroupDef("dependent", case.nodes, others, case.exclusive, runs_with=(GROUP,), starts_after=(GROUP,))
+        return primary, dependent
 
     def _build_resource(self, name: str) -> Resource:
         if name == ADDRESS:
@@ -95,7 +106,7 @@ class SimulatedHbcored(Subject):
             on_fail=self.case.on_fail,
         )
         args = (f"value={self.parameters[name]}",) if self.parameters[name] else ()
-        return Resource(name, "ocf", "heartbeat:MailTo" if name == NOTIFIER else f"test:{name}", args, policy=policy)
+        return Resource(name, "ocf", AGENTS.get(name, f"test:{name}"), args, policy=policy)
 
     def set_status(self, node: str, resource: str, status: Result) -> None:
         super().set_status(node, resource, status)
@@ -132,7 +143,7 @@ class SimulatedHbcored(Subject):
         active = {node for (node, _), status in self.machines.status.items() if status not in SAYS_STOPPED}
         if self._event_kind is EventKind.CHANGE and active - {self._owner} and not actions:
             return STRAY_QUIET_S
-        if not active:
+        if not active or (self.case.dependent and owner is None):
             return QUIET_S if self._event_kind is EventKind.STOP else OUTAGE_QUIET_S
         may_fence = actions[-1].result if actions else self._event_kind is EventKind.POWER_OFF
         return QUIET_S if active == {owner} and not may_fence else TROUBLED_QUIET_S

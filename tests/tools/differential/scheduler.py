@@ -157,7 +157,14 @@ class Cib(Struct):
             "migration-threshold": self.migration_threshold,
         }
         _add_pairs(group, "meta_attributes", "meta", meta)
-        group.extend([self._build_primitive(resource) for resource in self.resources])
+        group.extend([self._build_primitive(resource) for resource in self.resources if resource not in case.dependent])
+        if case.dependent:
+            dependent = SubElement(resources, "group", id="dependent")
+            _add_pairs(dependent, "meta_attributes", "dependent-meta", meta | {"target-role": "Started"})
+            dependent.extend([self._build_primitive(name) for name in self.resources if name in case.dependent])
+            colocation = {"id": "with", "rsc": "dependent", "with-rsc": "group", "score": "INFINITY"}
+            SubElement(constraints, "rsc_colocation", colocation)
+            SubElement(constraints, "rsc_order", id="after", first="group", then="dependent")
         return root
 
     def _build_primitive(self, resource: str) -> Element:

@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -277,6 +278,16 @@ def test_failed_dependent_moves_its_primary_alike(
     assert scheduler.placement == {
         name: world.machines[index].name for name in (A, B, C) for index in world.active_nodes(name)
     }
+
+
+def test_ordered_dependent_stops_before_its_primary(tmp_path: Path) -> None:
+    result = export(write_cluster(tmp_path, SAME_NODE, fenced(2, f"{B}: {{runs_with: {A}, starts_after: {A}}}")))
+    scheduler = Scheduler(result, tmp_path)
+    run_tool("crm_attribute", "--node=node1", "--name=standby", "--update=on", cib=scheduler.cib)
+    transition = run_tool("crm_simulate", "--simulate", "--xml-file", scheduler.cib)
+    groups = {resource_id: group for (group, _), resource_id in result.resource_ids.items()}
+    stopped = [groups[name] for name in re.findall(r"Resource action: (\S+) +stop", transition) if name in groups]
+    assert [group for group, _ in groupby(stopped)] == [B, A]
 
 
 def test_group_leaves_a_disconnected_node_unless_all_are(tmp_path: Path) -> None:

@@ -245,6 +245,16 @@ def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     assert read_files(place)[1] == YAML
 
 
+@pytest.mark.system
+def test_dependent_has_one_primary_whose_storage_cannot_be_deleted(place: Path) -> None:
+    change(place, "group add 192.168.100.110 Filesystem::nas:/a::/a::nfs --name share")
+    change(place, "group edit web --runs-with share --starts-after share")
+    assert "constraint-one-primary" in str(hbctl(place, "constraint add web runs-with dns")[1])
+    assert hbctl(place, "group delete share")[1]["error"]["code"] == "group-storage-needed"
+    change(place, "group edit web --runs-with dns")
+    change(place, "group delete share")
+
+
 def test_real_server_is_added_to_an_empty_service(place: Path) -> None:
     text = f"virtual={WEB}:80\n    checktype=connect\n"
     (place / "ldirectord.cf").write_text(text)

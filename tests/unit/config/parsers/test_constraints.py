@@ -32,6 +32,7 @@ def test_constraints_accept_name_or_title_and_apart_binds_the_later_group() -> N
     ("relations", "code"),
     [
         ({"10.0.0.1": entries(runs_with="10.0.0.2"), "10.0.0.2": entries(starts_after="db")}, "constraint-cycle"),
+        ({"10.0.0.2": entries(runs_with="db") + entries(runs_with="10.0.0.3")}, "constraint-one-primary"),
         ({"10.0.0.2": entries(runs_with="db", never_with="db")}, "constraint-conflict"),
         ({"10.0.0.1": entries(runs_with="10.0.0.2", never_with="10.0.0.2")}, "constraint-conflict"),
         (

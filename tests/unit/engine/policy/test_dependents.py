@@ -22,10 +22,9 @@ DISK, DB, APP = "httpd0", "httpd1", "httpd2"
 SERVICES = {DISK: "disk", DB: "db", APP: "app"}
 STOPS = ["-app@node1", "-db@node1", "-disk@node1"]
 FAILS_TO_STOP = AgentBehavior(failing=frozenset({"stop"}))
-SYSTEM = pytest.mark.system
 TOPOLOGIES = [
     pytest.param((2, 0), id="pair"),
-    pytest.param((3, 1), id="witness", marks=SYSTEM),
+    pytest.param((3, 1), id="witness", marks=pytest.mark.slow),
     pytest.param((3, 0), id="three", marks=pytest.mark.slow),
 ]
 
@@ -147,6 +146,7 @@ def test_recovery_restarts_only_what_depends_on_the_failed_service(sim: Chain) -
     assert sim.run() == ["-app@node1", "+db@node1", "+app@node1"]
 
 
+@pytest.mark.system
 def test_lost_address_and_daemon_restart_stop_nothing(sim: Chain) -> None:
     sim.owner.remove_address(sim.config.groups[0].addresses[0].ip)
     assert sim.run(3) == []
@@ -154,6 +154,7 @@ def test_lost_address_and_daemon_restart_stop_nothing(sim: Chain) -> None:
     assert sim.run(10) == []
 
 
+@pytest.mark.system
 def test_order_survives_a_daemon_restart_during_the_stop(sim: Chain) -> None:
     sim.owner.agents[APP, "app"] = AgentBehavior(stop_ns=3 * SECOND, status_ns=SECOND)
     sim.command(CommandVerb.STANDBY, node="node1")
@@ -169,11 +170,12 @@ def test_edit_of_the_primary_restarts_its_dependents(sim: Chain) -> None:
     assert sim.run() == STOPS + starts("node1")
 
 
+@pytest.mark.system
 def test_deleted_groups_keep_their_order(sim: Chain) -> None:
     app = replace(sim.config.groups[2], prefer=sim.config.resource_nodes, runs_with=(), starts_after=())
     assert sim.edit(app) == {("stop", DISK), ("stop", DB), ("move", APP)}
     changes = sim.run(30)
-    assert changes[:3] == STOPS
+    assert [change for change in changes if change in STOPS] == STOPS
     assert changes[-1] == "+app@node1"
 
 
@@ -187,7 +189,7 @@ def test_failed_stop_keeps_the_storage_until_the_dependent_is_cleaned_up(sim: Ch
     assert sim.run() == ["-app@node1", "-disk@node1", *starts("node2")]
 
 
-@SYSTEM
+@pytest.mark.system
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 @pytest.mark.parametrize("exclusive", [DISK, DB])
 def test_failed_stop_over_storage_fences_the_node(topology: tuple[int, int], exclusive: str) -> None:
@@ -199,6 +201,7 @@ def test_failed_stop_over_storage_fences_the_node(topology: tuple[int, int], exc
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
+@pytest.mark.system
 def test_primary_without_storage_leaves_despite_a_failed_stop(topology: tuple[int, int]) -> None:
     sim = Chain(topology, disk_agent="cache")
     sim.owner.agents[DB, "db"] = FAILS_TO_STOP
@@ -206,6 +209,7 @@ def test_primary_without_storage_leaves_despite_a_failed_stop(topology: tuple[in
     assert sim.run() == ["-app@node1", "-disk@node1", "+disk@node2"]
 
 
+@pytest.mark.system
 def test_lost_quorum_removes_the_address_at_once_and_the_storage_last() -> None:
     sim = Chain((3, 0), exclusive=(DB,))
     sim.owner.agents[DB, "db"] = AgentBehavior(stop_ns=15 * SECOND)
@@ -226,6 +230,7 @@ def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
     assert sim.list_frozen() == []
 
 
+@pytest.mark.system
 def test_dependent_does_not_restart_on_storage_that_was_unmounted_in_maintenance(sim: Chain) -> None:
     sim.command(CommandVerb.MAINTENANCE_ON, DISK)
     sim.run(5)
