@@ -35,6 +35,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
+from hbcore.engine.policy.constraints import sort_primaries_first
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
@@ -420,7 +421,8 @@ class Changeset(Struct, frozen=True):
         running = {name for name, group in rollout.groups.items() if group.state in ("started", "starting")}
         moves = {effect.subject: effect for effect in self.effects if effect.kind == "move" and not effect.group}
         disturbed: dict[str, PlannedEffect | None] = {}
-        for group in parse_draft(self.after).groups:
+        # A dependent that restarts may not even have stopped until its primary has applied the change.
+        for group in sort_primaries_first(parse_draft(self.after).groups):
             old = before.get(group.name)
             if old is None:
                 disturbed[group.name] = None

@@ -131,7 +131,7 @@ def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions])
     stranded: set[str] = set()  # the groups that cannot start anywhere, because of a colocation or an order
     while True:
         targets = _assign_primaries(groups, options, stranded)
-        for group in _sort_primaries_first(groups):
+        for group in sort_primaries_first(groups):
             if group.runs_with and group.name not in stranded:
                 node = targets[group.runs_with[0]]
                 can_follow = node in options[group.name].candidates
@@ -152,7 +152,7 @@ def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions])
         stranded |= newly_stranded
 
 
-def _sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
+def sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
     """Return the groups so that each follows the one with which it is colocated."""
     by_name = {group.name: group for group in groups}
     ordered: dict[str, GroupDef] = {}
@@ -168,7 +168,7 @@ def _sort_primaries_first(groups: Sequence[GroupDef]) -> list[GroupDef]:
 def _find_primaries(groups: Sequence[GroupDef], stranded: Container[str] = ()) -> dict[str, str]:
     """Map each group name to that of its primary. A stranded group is its own."""
     primaries: dict[str, str] = {}
-    for group in _sort_primaries_first(groups):
+    for group in sort_primaries_first(groups):
         follows = group.runs_with and group.name not in stranded
         primaries[group.name] = primaries.get(group.runs_with[0], group.name) if follows else group.name
     return primaries
