@@ -88,7 +88,6 @@ DEPENDENTS = {
         dependent=("db",),
         events=(change("fs", Result.ERR_GENERIC), Event(EventKind.SET_PARAMETER, resource="fs")),
     ),
-    "dependent-is-found-alone": Case(dependent=("db",), initial=(State(0, "db"),)),
     "dependent-causes-fencing": Case(dependent=("db",), faults=(fail_stop(),), events=(STANDBY,)),
     "dependent-blocks": Case(dependent=("db",), fencing=False, faults=(fail_stop(),), events=(STANDBY,)),
 }
@@ -115,6 +114,12 @@ def test_generated_cases_have_every_result_for_every_operation() -> None:
 def test_changed_service_stops_with_its_old_parameter() -> None:
     _boot, edit = SimulatedHbcored(Case(events=(NEW_PARAMETER,))).run()
     assert [(action.operation, action.parameter) for action in edit] == [(Operation.STOP, 0), (Operation.START, 1)]
+
+
+def test_dependent_that_is_found_alone_stops_before_its_primary_starts() -> None:
+    """Pacemaker would start the primary first, and so mount the disk under the running service."""
+    (boot,) = SimulatedHbcored(Case(dependent=("db",), initial=(State(0, "db"),))).run()
+    assert list(map(str, boot)) == ["stop db@node1", "start fs@node1", "start db@node1"]
 
 
 @NEEDS_SCHEDULER
