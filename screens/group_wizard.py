@@ -242,7 +242,7 @@ class GroupWizard(ModalScreen[None]):
             inventories = await client.query(ListInventory())
             self.catalog.add_inventories(inventories)
             self._inventory_loaded.set()  # only the search waits for the fence agents
-            self.suggest_web_server()
+            self.suggest_services()
             self.paint()
             if self.model.source.supports("fence-agents"):
                 self.catalog.add_inventories(inventories, await client.list_agents(fencing=True))
@@ -256,17 +256,15 @@ class GroupWizard(ModalScreen[None]):
         loaded = self._fence_agents_loaded if with_fence_agents else self._inventory_loaded
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(loaded.wait(), LOAD_TIMEOUT_S)
-        self.suggest_web_server()
+        self.suggest_services()
 
-    def suggest_web_server(self) -> None:
-        """Fill in a web server that every node has and no group uses, unless that field has been shown or set."""
-        web_server = self.draft.web_server
-        status = self.model.status
-        if web_server and web_server is not self.page and SERVICE_KEY not in web_server.values and status is not None:
+    def suggest_services(self) -> None:
+        """Fill in a web server and a database that every node has and no group uses."""
+        if (status := self.model.status) is not None:
             resources = [resource for group in status.groups for resource in group.resources]
             used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
-            if servers := self.catalog.list_web_servers(used):  # if none, the inventory may still arrive
-                web_server.values[SERVICE_KEY] = servers[0]
+            self.draft.suggest_services(self.catalog, used, self.resource)
+            self._fields.clear()  # a service may have become an agent
 
     def suggest_drbd_resource(self, volume: WizardResource) -> None:
         """Fill in the DRBD resource and its device if there is exactly one that no group uses."""
@@ -413,6 +411,7 @@ class GroupWizard(ModalScreen[None]):
             if self.page == "basics" and self.templates[key] is not self.draft.template:
                 self.draft.select_template(self.templates[key], self.other_groups)
                 self._fields.pop("policy", None)  # the number of checks depends on the template
+                self.suggest_services()
                 self.form.set_values({"name": self.draft.options["name"]})
                 self.paint()
         elif self.resource is not None and key.isdigit():
@@ -520,7 +519,7 @@ class GroupWizard(ModalScreen[None]):
         self.model.group_drafts.pop(self.draft.group, None)
         self.draft = self.begin_draft(self.draft.group, self.draft.config)
         self.notice = ""
-        self.suggest_web_server()
+        self.suggest_services()
         await self.show_page("basics")
 
     # -- Adding, moving and removing resources -------------------------------------------------------------------------
@@ -597,6 +596,7 @@ class GroupWizard(ModalScreen[None]):
             settings.pop(key, None)
         service.kind, service.agent, service.values = choice.kind, choice.agent, settings | choice.values
         service.problems = None
+        self.draft.update_mount_point()
         if self.catalog.can_promote and self.catalog.needs_promotion(choice.program) and len(self.draft.resources) == 1:
             self.draft.options["clone"] = "promotable"
         await self.show_page(service)

@@ -9,7 +9,7 @@ from hbcore.api.schema.inventory import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.messages import format_message
 from hbtui.views.formatting import format_size
 from hbtui.wizard.resources import WizardResource, parse_spec
-from hbtui.wizard.templates import build_part
+from hbtui.wizard.templates import DATABASE_AGENT, build_part, find_database_dir
 
 WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
 
@@ -62,12 +62,21 @@ class ResourceCatalog:
 
     def list_web_servers(self, used: Collection[str]) -> list[str]:
         """Return the web servers that every node has, except those that are among the resource names in `used`."""
+        return [spec for spec in self._list_unused(used) if spec.removeprefix("systemd:") in WEB_SERVERS]
+
+    def list_databases(self, used: Collection[str]) -> list[str]:
+        """Like `list_web_servers`, for the units of MariaDB and PostgreSQL. Nodes without systemd get an agent."""
+        if self.services and not any(spec.startswith("systemd:") for spec in self.services):
+            return [DATABASE_AGENT]
+        return [spec for spec in self._list_unused(used) if find_database_dir(spec)]
+
+    def _list_unused(self, used: Collection[str]) -> list[str]:
         used_names = {name.removesuffix(".service") for name in used}
         return [
             spec
-            for spec in self.services
-            if (name := spec.removeprefix("systemd:")) in WEB_SERVERS
-            and name not in used_names
+            for spec, service in self.services.items()
+            if spec.removeprefix("systemd:") not in used_names
+            and not service.restriction
             and not self.list_nodes_without(spec)
         ]
 

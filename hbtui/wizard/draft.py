@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,7 +17,7 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, Resour
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
 from hbtui.views.formatting import split_names
-from hbtui.wizard.catalog import WEB_SERVERS
+from hbtui.wizard.catalog import WEB_SERVERS, ResourceCatalog
 from hbtui.wizard.resources import (
     ADDRESS_AGENTS,
     BALANCER_AGENT,
@@ -27,15 +27,17 @@ from hbtui.wizard.resources import (
     LOOPBACK_URL,
     POLICY,
     SERVERS_KEY,
+    SERVICE_KEY,
     URL_KEY,
     Problems,
     WizardResource,
     build_check_values,
     load_resource,
+    parse_spec,
     propose_url,
     select_values,
 )
-from hbtui.wizard.templates import GroupTemplate, build_part
+from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_part, find_database_dir
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
@@ -66,6 +68,7 @@ class GroupDraft:
     problems: Problems = field(default_factory=Problems)
     _parts: dict[str, WizardResource] = field(default_factory=dict)  # those of all templates selected so far
     _default_options: Mapping[str, str] = field(default_factory=dict)
+    _proposed_mount_point: str = DEFAULT_MOUNT_POINT
 
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo, *, has_checks: bool = True) -> GroupDraft:
@@ -78,10 +81,25 @@ class GroupDraft:
         new_count = max(1, self.template.check_count if self.template else 0)
         return [f"check{index}." for index in range(new_count + len(self.config.checks if self.config else ()))]
 
-    @property
-    def web_server(self) -> WizardResource | None:
-        """The template's web server, for which the wizard suggests a service."""
-        return self._parts.get("web")
+    def suggest_services(self, catalog: ResourceCatalog, used: Collection[str], shown: WizardResource | None) -> None:
+        """Fill in the template's web server and database, unless the user has set them or is looking at them.
+
+        Args:
+            catalog: What is installed. While it is empty, nothing is filled in.
+            used: The names of the resources of all groups.
+            shown: The resource whose form is open.
+        """
+        candidates = {"web": catalog.list_web_servers(used)}
+        if shown is not self._parts.get("disk"):  # its form would restore the previous mount point
+            candidates["database"] = catalog.list_databases(used)
+        for part, specs in candidates.items():
+            resource = self._parts.get(part)
+            if resource is None or resource is shown or resource.agent or SERVICE_KEY in resource.values or not specs:
+                continue
+            choice = parse_spec(specs[0])
+            resource.kind = choice.kind
+            resource.agent = choice.agent
+            self.update_resource(resource, choice.values)
 
     def select_template(self, template: GroupTemplate, used_names: Container[str]) -> None:
         """Switch to a template. What has been entered for its parts, and any resources that were added, are kept."""
@@ -117,8 +135,8 @@ class GroupDraft:
     def update_resource(self, resource: WizardResource, values: Mapping[str, str]) -> None:
         """Store the values of a resource's fields, and adjust the defaults that depend on them.
 
-        The file system type switches between ext4 and nfs to suit the device, and a database's data directory follows
-        the mount point of its disk. See also `update_check_urls`.
+        The file system type switches between ext4 and nfs to suit the device, and an agent's data directory follows
+        the mount point of its disk. See also `update_check_urls` and `update_mount_point`.
         """
         old = resource.arguments
         resource.values |= values
@@ -126,6 +144,7 @@ class GroupDraft:
         if f"{CHECK}kind" in values and values.get(URL_KEY) == LOOPBACK_URL:  # the field's default, not a choice
             resource.proposed_url = LOOPBACK_URL
         self.update_check_urls()
+        self.update_mount_point()
         if resource.kind != "disk" or resource.original is not None:
             return
         is_share = ":/" in new.get("device", "")
@@ -134,6 +153,18 @@ class GroupDraft:
         for other in self.resources:
             if other.original is None and other.arguments.get("datadir") == f"{old.get('directory', '')}/mysql":
                 other.values["arg.datadir"] = f"{new.get('directory', '')}/mysql"
+
+    def update_mount_point(self) -> None:
+        """Mount the template's disk where its database's unit keeps the data, unless the user has chosen a place."""
+        database = self._parts.get("database")
+        directory = find_database_dir(database.spec) if database else ""
+        if directory in ("", self._proposed_mount_point):
+            return
+        disk = self._parts["disk"]
+        if disk.values["arg.directory"] == self._proposed_mount_point:
+            disk.values["arg.directory"] = directory
+            disk.problems = None
+        self._proposed_mount_point = directory
 
     def update_check_urls(self) -> None:
         """Point the resources' new HTTP checks at the current virtual IP, unless the user has chosen another host."""

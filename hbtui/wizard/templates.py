@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 from msgspec import Struct
@@ -11,18 +12,21 @@ from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, LOOPB
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
 PATRONI_PRIMARY_URL = f"{PATRONI_URL}/primary"
+# The units of the database packages, and the directory below which each keeps its data.
+DATABASE_DIRS = {
+    r"systemd:mariadb": "/var/lib/mysql",
+    r"systemd:postgresql@.+": "/var/lib/postgresql",  # Debian
+    r"systemd:postgresql(-\d+)?": "/var/lib/pgsql",  # Red Hat, and the RPMs of postgresql.org
+}
+# For nodes without systemd. The agent's default log is in /var/log/mysql, which MariaDB's package does not create.
+DATABASE_AGENT = f"ocf:heartbeat:mysql::datadir={DEFAULT_MOUNT_POINT}/mysql::log=/var/log/mysql.log"
 
 # The kind, agent and initial values of each part.
 PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
     "address": ("address", "", {}),
     "drbd": ("drbd", DRBD_AGENT, {}),
     "disk": ("disk", DISK_AGENT, {"arg.directory": DEFAULT_MOUNT_POINT, "arg.fstype": "ext4"}),
-    # The agent's default log is in /var/log/mysql, which MariaDB's package does not create.
-    "database": (
-        "agent",
-        "ocf:heartbeat:mysql",
-        {"arg.datadir": f"{DEFAULT_MOUNT_POINT}/mysql", "arg.log": "/var/log/mysql.log"},
-    ),
+    "database": ("service", "", {}),
     "web": ("service", "", {"check.kind": "http", "check.http": LOOPBACK_URL}),
     "service": ("service", "", {}),
     "balancer": ("balancer", BALANCER_AGENT, {"arg.file": "ldirectord.cf"}),
@@ -62,14 +66,14 @@ TEMPLATES = (
     GroupTemplate(
         "site",
         "Web site with database",
-        "Virtual IP, shared disk, MariaDB, web server",
+        "Virtual IP, shared disk, database, web server",
         ("address", "disk", "database", "web"),
     ),
-    GroupTemplate("db", "Database", "Virtual IP, shared disk, MariaDB", ("address", "disk", "database")),
+    GroupTemplate("db", "Database", "Virtual IP, shared disk, MariaDB or PostgreSQL", ("address", "disk", "database")),
     GroupTemplate(
-        "mysql",
+        "drbd",
         "Database on DRBD",
-        "Virtual IP, existing DRBD volume, MariaDB",
+        "Virtual IP, existing DRBD volume, database",
         ("address", "drbd", "disk", "database"),
         "drbd-promote",
         demo_blocker="tui-demo-no-drbd",
@@ -122,6 +126,12 @@ TEMPLATES = (
     ),
     GroupTemplate("fence", "Fence device", "Powers off a failed node", ("service",), "fence-agents"),
 )
+
+
+def find_database_dir(spec: str) -> str:
+    """Return the directory that a database's unit needs on the shared disk, or "" for any other resource."""
+    unit = spec.removesuffix(".service")
+    return next((directory for pattern, directory in DATABASE_DIRS.items() if re.fullmatch(pattern, unit)), "")
 
 
 def build_part(part: str) -> WizardResource:

@@ -150,8 +150,8 @@ async def test_drbd_template_suggests_the_resource_and_its_device(
     monkeypatch.setattr(inventory, "list_drbd_resources", lambda: volumes)
     async with running_wizard(tmp_path, monkeypatch) as tui:
         wizard = await open_wizard(tui, "a")
-        await tui.press(*["down"] * list(wizard.templates).index("mysql"))
-        await tui.until(lambda: wizard.draft.options["name"] == "mysql")
+        await tui.press(*["down"] * list(wizard.templates).index("drbd"))
+        await tui.until(lambda: wizard.draft.options["name"] == "drbd")
         await wizard.show_page(wizard.draft.resources[1])
         await tui.until(lambda: "DRBD resource" in tui.text)
         specs = [resource.spec for resource in wizard.draft.resources[1:3]]

@@ -115,7 +115,7 @@ async def visit_wizard(tui: Recorder) -> None:
     await tui.press("a", "down")
     wizard = tui.app.screen
     assert isinstance(wizard, GroupWizard)
-    values = {"arg.address": "192.168.100.110", "arg.device": "/dev/disk/by-label/data", "arg.directory": "/srv/data"}
+    values = {"arg.address": "192.168.100.110", "arg.device": "/dev/disk/by-label/data"}
     for page in wizard.pages:
         assert wizard.page is page, wizard.form.errors
         await tui.call(wizard.form.set_values, {key: text for key, text in values.items() if key in wizard.form.rows})

@@ -72,7 +72,7 @@ def test_unedited_spec_is_kept_verbatim(spec: str, kind: str) -> None:
 
 
 def test_device_follows_the_drbd_resource_unless_another_one_was_entered() -> None:
-    draft = start("mysql")
+    draft = start("drbd")
     volume, disk = draft.resources[1:3]
 
     def choose(name: str) -> str:
@@ -86,7 +86,7 @@ def test_device_follows_the_drbd_resource_unless_another_one_was_entered() -> No
 
 
 def test_drbd_template_is_offered_only_by_hbcored() -> None:
-    assert TEMPLATES_BY_NAME["mysql"].requires in set(ABILITIES.verbs) - set(PACEMAKER_ABILITIES.verbs)
+    assert TEMPLATES_BY_NAME["drbd"].requires in set(ABILITIES.verbs) - set(PACEMAKER_ABILITIES.verbs)
 
 
 @pytest.mark.parametrize(
@@ -196,8 +196,46 @@ def test_another_template_keeps_what_was_entered_but_not_the_old_defaults() -> N
     )
 
 
-def test_disk_adjusts_its_type_and_the_data_directory() -> None:
+def start_database(*installed: ServiceInfo, used: str = "") -> GroupDraft:
+    catalog = ResourceCatalog(["node1"])
+    catalog.add_inventories([NodeInventory(node="node1", services=list(installed), disks=[])])
     draft = start("db")
+    draft.suggest_services(catalog, [used], None)
+    return draft
+
+
+@pytest.mark.parametrize(
+    ("unit", "directory"),
+    [
+        ("systemd:mariadb", "/var/lib/mysql"),
+        ("systemd:postgresql@15-main", "/var/lib/postgresql"),
+        ("systemd:postgresql", "/var/lib/pgsql"),
+        ("systemd:postgresql-17", "/var/lib/pgsql"),
+    ],
+)
+def test_database_template_uses_the_installed_unit_and_its_directory(unit: str, directory: str) -> None:
+    _, disk, database = start_database(ServiceInfo(name="systemd:cron"), ServiceInfo(name=unit)).resources
+    assert (database.spec, disk.arguments["directory"]) == (unit, directory)
+
+
+def test_database_template_skips_wrappers_and_units_in_use() -> None:
+    wrapper = ServiceInfo(name="systemd:postgresql", restriction="wrapper")
+    draft = start_database(ServiceInfo(name="systemd:mariadb"), wrapper, used="mariadb.service")
+    assert draft.resources[2].spec == ""
+
+
+def test_mount_point_follows_the_database_unless_another_one_was_entered() -> None:
+    draft = start_database(ServiceInfo(name="systemd:mariadb"))
+    _, disk, database = draft.resources
+    draft.update_resource(database, {"arg.service": "systemd:postgresql@15-main"})
+    assert disk.arguments["directory"] == "/var/lib/postgresql"
+    draft.update_resource(disk, {"arg.directory": "/srv/data"})
+    draft.update_resource(database, {"arg.service": "systemd:mariadb"})
+    assert disk.arguments["directory"] == "/srv/data"
+
+
+def test_disk_adjusts_its_type_and_the_data_directory_without_systemd() -> None:
+    draft = start_database(ServiceInfo(name="ocf:heartbeat:mysql"))
     draft.update_resource(draft.resources[1], {"arg.device": "10.0.0.9:/data", "arg.directory": "/data"})
     assert [resource.spec for resource in draft.resources[1:]] == [
         "Filesystem::10.0.0.9:/data::/data::nfs",
