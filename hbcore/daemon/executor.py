@@ -19,6 +19,7 @@ from hbcore.agents.runner import ResourceRunner
 from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer
 from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
@@ -73,6 +74,7 @@ class EffectExecutor:
         mounts: NetworkMountMonitor,
         claims: StandbyClaims,
         release_check: ReleaseCheck,
+        disk_space: DiskSpaceMonitor,
         arp: NeighborService,
         disk: StateWriter,
         records: RecordStore,
@@ -95,6 +97,7 @@ class EffectExecutor:
             mounts: Detects hung network mounts.
             claims: Holds the disks of groups that run elsewhere.
             release_check: Verifies that an unmounted disk is no longer in use.
+            disk_space: Detects full file systems.
             arp: Sends probes and announcements.
             disk: Writes the persistent state.
             records: Writes the records of the resources that may be running.
@@ -124,6 +127,7 @@ class EffectExecutor:
         self._mounts = mounts
         self._claims = claims
         self._release_check = release_check
+        self._disk_space = disk_space
         self._arp = arp
         self._disk = disk
         self._boost = boost
@@ -180,6 +184,8 @@ class EffectExecutor:
             is_exclusive=run.is_exclusive,
         )
         result = await self._release_check.verify(run, result)
+        if run.operation == "start" and result.outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN):
+            await self._disk_space.measure(run.group)  # before the engine unmounts the group's disks
         self.active_operations -= run.operation != "status"
         (result,) = await self._mark_hung_mounts([run], [result])
         await self._report_script(result)

@@ -47,6 +47,7 @@ from hbcore.daemon.drivers.unit_gates import UnitGateDriver
 from hbcore.daemon.executor import EffectExecutor
 from hbcore.daemon.hot_restart import HandoverCoordinator
 from hbcore.daemon.monitors import installation
+from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.interfaces import InterfaceMonitor
 from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
@@ -155,6 +156,7 @@ class DaemonLoop:
         addresses = self._network.addresses
         arp = self._network.arp
         self._mounts = NetworkMountMonitor(self._engine.state.groups.values)
+        self._disk_space = DiskSpaceMonitor(self._engine.state)
         self._link_diagnoser = LinkDiagnoser(config.links, addresses)
         self._link_monitors = [(peer, PeerLinkMonitor(peer)) for peer in self._engine.state.peers.values()]
         self._realtime_error = ""
@@ -233,6 +235,7 @@ class DaemonLoop:
             mounts=self._mounts,
             claims=self._claims,
             release_check=self._release_check,
+            disk_space=self._disk_space,
             arp=arp,
             fencer=self._fencer,
             boost=self._boost,
@@ -489,6 +492,7 @@ class DaemonLoop:
             self._follower.run(),
             self._watch_installation(),
             self._mounts.watch(),
+            self._disk_space.watch(),
             self._watch_fence_devices(),
             self._scsi_key.watch(),
             self._directors.run(),
@@ -819,6 +823,7 @@ class DaemonLoop:
         self._inputs.missing_devices = self._interfaces.missing_devices
         self._inputs.disk_flag, self._inputs.disk_error = self._disk.get_fault()
         self._inputs.is_disk_full = self._disk.is_full
+        self._inputs.full_data_disks = tuple(sorted(self._disk_space.full))
         self._inputs.disk_probed, self._inputs.fencing_probed = self._disk.probed, self._fencer.verified
         self._inputs.busy_disks = self._claims.list_busy()
         self._inputs.unreleased_disks = self._release_check.list_busy()

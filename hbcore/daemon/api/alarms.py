@@ -252,6 +252,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
         alarm(code, name, **args)
     if group.replicas and not state.is_witness:
         _add_replication_alarms(state, group, inputs, now_ns, alarm)
+    _add_disk_space_alarm(group, inputs, alarm)
     _add_overdue_alarm(state, group, inputs, now_ns, alarm)
     if group.frozen:
         if len(nodes := _running_nodes(state, group, now_ns)) > 1:
@@ -268,6 +269,21 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     if group.slow_stop_ns:
         alarm("stop-slow", name, group=display_name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}")
     _add_placement_alarms(state, group, now_ns, alarm)
+
+
+def _add_disk_space_alarm(group: Group, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
+    """Raise an alarm for the group's full file systems, with a repair in which only the cluster mounts them."""
+    directories = [disk.directory for disk in inputs.full_data_disks if disk.group == group.name]
+    if not directories:
+        return
+    display_name = group.definition.display_name
+    repair = coded("free-space", group=display_name)
+    for resource in reversed(group.definition.resources):  # find the first service after the last file system
+        if resource.filesystem is not None:
+            break
+        if resource.is_service:
+            repair = coded("free-space-without-service", group=display_name, resource=resource.name)
+    alarm("alarm-data-disk-full", group.name, group=display_name, paths=abbreviate_names(directories), repair=repair)
 
 
 def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:

@@ -15,6 +15,7 @@ from hbcore.config.mounts import Mount
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.daemon.drivers.disks import BusyDisk
 from hbcore.daemon.drivers.fencing import FenceResult
+from hbcore.daemon.monitors.disk_space import DataDisk
 from hbcore.daemon.monitors.shared_disks import RequiredDisk
 from hbcore.daemon.monitors.units import UnitWarning
 from hbcore.daemon.uptime import Uptimes
@@ -53,6 +54,7 @@ class StatusInputs(Struct):
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # by file; None if not current
     checks: list[CheckStatus] = field(default_factory=list)  # CheckSupervisor.list_statuses
     new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
+    full_data_disks: tuple[DataDisk, ...] = ()  # DiskSpaceMonitor.full
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
     replicas: Mapping[str, ReplicaDetails] = field(default_factory=dict)  # by DRBD resource, once it is read
     scsi_key_error: str = ""  # ScsiKeyMonitor.error

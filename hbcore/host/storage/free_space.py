@@ -12,14 +12,19 @@ from contextlib import suppress
 from hbcore.host.process.run import capture_output
 
 _COLUMNS = "target,size,avail,itotal,iavail"  # KiB and inodes (df(1))
-# File systems up to the first size are too small to be real disks. Below the second, most services fail.
-_MIN_SIZE_KIB, _MIN_FREE_KIB = (10 << 10, 1 << 10)
+_MIN_SIZE_KIB = 10 << 10  # smaller file systems are not real disks
+# A database fails before the last block is used: PostgreSQL deletes a WAL segment (16 MiB) that it cannot complete.
+_MIN_FREE_KIB = 32 << 10
+_MIN_FREE_FRACTION = 0.1  # replaces `_MIN_FREE_KIB` on a small file system
 _OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
-async def find_full_filesystems() -> list[str]:
-    """Return the sorted mount points of local file systems that have less than 1 MiB or no inodes free."""
-    output = await capture_output("df", "--local", f"--output={_COLUMNS}")
+async def find_full_filesystems(*paths: str) -> list[str]:
+    """Return the sorted mount points of local file systems that have almost no space, or no inodes, for ordinary users.
+
+    With `paths`, only the file systems that contain them are queried.
+    """
+    output = await capture_output("df", "--local", f"--output={_COLUMNS}", "--", *paths)
     return parse_full_filesystems((output or b"").decode("utf-8", "replace"), _read_mounts())
 
 
@@ -50,6 +55,7 @@ def parse_full_filesystems(df_output: str, mounts: str) -> list[str]:
         if len(numbers) < 4 or target not in writable:
             continue
         size, available, inodes, free_inodes = (int(n) if n.isdecimal() else 0 for n in numbers)
-        if size > _MIN_SIZE_KIB and (available < _MIN_FREE_KIB or (inodes and not free_inodes)):
+        lacks_space = available < min(_MIN_FREE_KIB, size * _MIN_FREE_FRACTION)
+        if size > _MIN_SIZE_KIB and (lacks_space or (inodes and not free_inodes)):
             mount_points.add(target)
     return sorted(mount_points)

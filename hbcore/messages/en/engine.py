@@ -495,6 +495,10 @@ MESSAGES: dict[str, str] = {
     "no history is recorded and configuration changes may fail",
     "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
     "there, then run `hbctl system reload`",
+    "alarm-data-disk-full": "{group}: {paths} is full. Do not mount the disk by hand. {repair}",
+    "free-space": "Free space on the node that runs {group}",
+    "free-space-without-service": "Free space on the node that runs {group}. If it cannot start, first run `hbctl "
+    "resource disable {resource} --group {group}` and `hbctl group cleanup {group}`, and enable the resource afterward",
     "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "
     "server and the network",
     "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "

@@ -35,6 +35,7 @@ MESSAGES: dict[str, str] = {
     "incident-address-conflict": "IP address conflict: another host answers for {group}",
     "incident-share": "the file share of {group} hangs on {node}",
     "incident-drbd-blocked": "DRBD blocks access to the data of {group}",
+    "incident-data-disk-full": "the disk of {group} is full",
     "incident-cannot-run": "{group} cannot run on {node}",
     "incident-no-leader": "{group} has no primary",
     "incident-check-failed": "a health check of {group} fails on {node}",

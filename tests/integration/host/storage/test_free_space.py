@@ -14,9 +14,9 @@ from hbcore.host.storage.free_space import parse_full_filesystems
 DF = """Mounted on                 1K-blocks     Avail  Inodes   IFree
 /                          264212084  70652252 16777216 15875006
 /srv/data                     364332         0    98304    98290
-/srv/my files                 364332       200    98304    98290
+/srv/my files                 364332     16000    98304    98290
 /srv/many small files         364332    200000    98304        0
-/srv/btrfs                    364332    200000        0        0
+/srv/btrfs                     30000     16000        0        0
 /snap/core/1                  113920         0    11776        0
 /run/credentials                1024         0     1024     1024
 /mnt/odd                           -         -        -        -
