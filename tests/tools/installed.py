@@ -3,6 +3,7 @@
     deb, rpm     install, upgrade and remove the package, as in docs/guide/install.md
     old-python   install from source on Debian 11, with conda-forge's Python (needs micromamba)
     services     put Debian's own web servers and databases under cluster control, and inject faults
+    routine      administer Apache, MariaDB and PostgreSQL in such a cluster: upgrades, restarts, reboots and mistakes
 
 Two containers, each with its own systemd, share a private network with their clients. The results go to
 build/measurements. The Debian trees are kept in build/clean; delete it to renew them.
@@ -24,7 +25,8 @@ from typing import NamedTuple
 
 from hbcore import __version__
 from tests.support.cluster.containers import VIP, Container, Network, create_network
-from tests.support.cluster.stock.cluster import run_stock_cluster
+from tests.support.cluster.stock.cluster import StockCluster, run_stock_cluster
+from tests.support.cluster.stock.routine import PACKAGES, TASKS, prepare_routine
 from tests.support.cluster.stock.scenarios import FAULTS, add_groups
 from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
 from tests.support.paths import ROOT
@@ -35,12 +37,22 @@ MIRROR = "http://deb.debian.org/debian"
 BASE_PACKAGES = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 SERVICE_PACKAGES = (
     "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
-    "apache2,nginx,haproxy,mariadb-server,postgresql,redis-server"
+    "apache2,nginx,haproxy,mariadb-server,postgresql,redis-server,logrotate,needrestart,unattended-upgrades"
 )
+# The nodes have no uplink, so the tree keeps the packages that they will install: its pending security updates, and
+# those that the routine tasks reinstall. $1 is the tree; see "HOOKS" in mmdebstrap(1).
+DOWNLOAD_HOOK = """set -e
+export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG
+echo 'deb {mirror}-security {suite}-security main' >"$1/etc/apt/sources.list.d/security.list"
+apt-get -qq update
+apt-get -qq --download-only dist-upgrade
+apt-get -qq --download-only --reinstall install '?installed'
+"""
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 SUITES = {"12": "bookworm", "13": "trixie"}
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
+Scenarios = Mapping[str, Callable[[StockCluster], None]]
 UPGRADE_VERSION = f"{__version__}+999999"  # later than the build of any commit
 ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
@@ -163,17 +175,23 @@ def http_client(network: Network, stats: dict[str, int]) -> Iterator[None]:
             stats |= json.loads(process.communicate()[0])
 
 
-def bootstrap(name: str, suite: str, packages: str) -> Path:
-    """Return the Debian tree of this name, and create it first if it does not exist."""
+def bootstrap(name: str, suite: str, packages: str, *options: str) -> Path:
+    """Return the Debian tree of this name. If it does not exist, create it with these options of mmdebstrap."""
     tree = SYSTEMS_DIR / name
     if not tree.exists():
         SYSTEMS_DIR.mkdir(parents=True, exist_ok=True)
         staging = tree.with_suffix(".new")
         subprocess.run(["rm", "-rf", "--one-file-system", staging], check=True)
         argv = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={packages}"]
-        subprocess.run([*argv, suite, staging, f"deb {MIRROR} {suite} main"], check=True)
+        subprocess.run([*argv, *options, suite, staging, f"deb {MIRROR} {suite} main"], check=True)
         staging.rename(tree)
     return tree
+
+
+def bootstrap_services(suite: str) -> Path:
+    """Return a Debian tree with all stock services, whose security updates are downloaded but not installed."""
+    hook = DOWNLOAD_HOOK.format(mirror=MIRROR, suite=suite)
+    return bootstrap(f"{suite}-stock", suite, SERVICE_PACKAGES, "--skip=cleanup/apt", f"--customize-hook={hook}")
 
 
 @contextmanager
@@ -192,16 +210,16 @@ def open_report(name: str) -> Iterator[Reporter]:
     result_file.write_text("\n".join(lines) + "\n")
 
 
-def check_services(suite: str, package: Path, names: Sequence[str], faults: Sequence[str]) -> None:
-    """Add the services to one cluster, and inject each fault into all of them at once."""
-    tree = bootstrap(f"{suite}-services", suite, SERVICE_PACKAGES)
+def check_services(part: str, suite: str, package: Path, names: Sequence[str], scenarios: Scenarios) -> None:
+    """Create one cluster with these services, and run each scenario on all of them at once."""
+    tree = bootstrap_services(suite)
     services = [service for service in describe_services(tree) if service.name in names]
-    directory = SYSTEMS_DIR / f"{suite}-cluster"
+    directory = SYSTEMS_DIR / f"{suite}-{part}-cluster"
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     print(f"{suite}: creating a cluster; its commands and journals go to {directory}/*.log", flush=True)
-    with open_report(f"services-{suite}") as report, run_stock_cluster(directory, services, tree, package) as cluster:
-        for name, scenario in {"add": add_groups, **{fault: FAULTS[fault] for fault in faults}}.items():
+    with open_report(f"{part}-{suite}") as report, run_stock_cluster(directory, services, tree, package) as cluster:
+        for name, scenario in scenarios.items():
             started = time.monotonic()
             results = cluster.run_scenario(scenario)
             report(f"{suite}: {name}: passed in {time.monotonic() - started:.0f} s")
@@ -338,25 +356,35 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    parts = [*PACKAGE_MANAGERS, "old-python", "services"]
+    parts = [*PACKAGE_MANAGERS, "old-python", "services", "routine"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=parts, metavar="PART", help=f"{', '.join(parts)} (default: all)")
-    selection = parser.add_argument_group("selection for `services` (default: all)")
+    selection = parser.add_argument_group("selection for `services` and `routine` (default: all)")
     selection.add_argument("--release", nargs="+", choices=SUITES, default=list(SUITES))
     selection.add_argument("--service", nargs="+", choices=SERVICE_NAMES, default=SERVICE_NAMES)
     selection.add_argument("--fault", nargs="+", choices=FAULTS, default=list(FAULTS))
+    selection.add_argument("--task", nargs="+", choices=TASKS, default=list(TASKS))
     options = parser.parse_args()
     if unknown := set(options.parts) - set(parts):
         parser.error(f"unknown part {min(unknown)}; choose from {', '.join(parts)}")
+    routine_services = [name for name in options.service if name in PACKAGES]
+    if "routine" in options.parts and not routine_services:
+        parser.error(f"`routine` needs one of these services: {', '.join(PACKAGES)}")
     for kind in PACKAGE_MANAGERS:
         if kind in options.parts:
             check_package(kind)
     if "old-python" in options.parts:
         check_old_python()
-    if "services" in options.parts:
-        package = build_package("deb")
-        for release in options.release:
-            check_services(SUITES[release], package, options.service, options.fault)
+    if {"services", "routine"}.isdisjoint(options.parts):
+        return
+    package = build_package("deb")
+    faults: Scenarios = {"add": add_groups, **{name: FAULTS[name] for name in options.fault}}
+    tasks: Scenarios = {"add": prepare_routine, **{name: TASKS[name] for name in options.task}}
+    for release in options.release:
+        if "services" in options.parts:
+            check_services("services", SUITES[release], package, options.service, faults)
+        if "routine" in options.parts:
+            check_services("routine", SUITES[release], package, routine_services, tasks)
 
 
 if __name__ == "__main__":

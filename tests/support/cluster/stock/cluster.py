@@ -6,7 +6,7 @@ the group is added. Every scenario must keep these invariants:
 - No acknowledged row is lost.
 - No disk is mounted twice, and no database runs twice.
 - No node reports a dead service as working for longer than `DETECTION_S`.
-- No node is fenced unless it has lost power.
+- No node is fenced unless it has lost power, or a stop has failed.
 """
 
 from __future__ import annotations
@@ -55,8 +55,9 @@ ExecStart=systemd-tmpfiles --create --prefix=/run/resource-agents --prefix=/run/
 [Install]
 WantedBy=sysinit.target
 """
+PACKAGE_PATH = "/root/hbtui.deb"
 # Leaves out the compilation of all libraries, which takes longer than the rest of the setup.
-UNPACK_SCRIPT = "dpkg --unpack /tmp/hbtui.deb && groupadd -rf haclient && groupadd -rf haviewer"
+INSTALL_SCRIPT = f"dpkg --unpack {PACKAGE_PATH} && sed -i /compileall/d /usr/lib/hbtui/steps && dpkg --configure hbtui"
 COPY_DATA_SCRIPT = """set -e
 systemctl stop {service.unit}
 mount {service.device} /mnt
@@ -111,17 +112,22 @@ class StockCluster:
         self.rack = rack
         self.observer = observer
         self.clients = clients
-        self._disks = disks
-        self._log = admin.network.directory / "hbctl.log"
+        self.disks = disks
+        self._log = admin.network.directory / "commands.log"
 
     def hbctl(self, arguments: str, code: int = 0) -> str:
         """Run hbctl on node1, assert its exit code, and return both of its output streams."""
+        return self.run(self.node1, f"hbctl {arguments}", code)
+
+    def run(self, node: Container, script: str, code: int | None = 0) -> str:
+        """Like `hbctl`, for a shell script on any node. It ends at its first error. None accepts any exit code."""
         started = time.strftime("%T")
-        result = self.node1.execute(f"hbctl {arguments} 2>&1")
-        record = f"{started} hbctl {arguments}\n{result.stdout}{time.strftime('%T')} exit code {result.returncode}\n"
+        result = node.execute(f"set -e; exec 2>&1; {script}")
+        ended = time.strftime("%T")
+        record = f"{started} {node.name}: {script}\n{result.stdout}{ended} exit code {result.returncode}\n"
         with self._log.open("a") as file:
             print(record, file=file)
-        assert result.returncode == code, record
+        assert code in (None, result.returncode), record
         return result.stdout
 
     def wait_served(self, service: StockService) -> str:
@@ -152,12 +158,13 @@ class StockCluster:
         since = time.monotonic()
         scenario(self)
         self.wait_healthy()
-        run_parallel(self._move_home, self.services)
+        run_parallel(self.move_home, self.services)
         self.wait_healthy()
         assert not self.rack.resets, f"unexpected fencing: {self.rack.resets}"
         return [self._judge(service, since) for service in self.services]
 
-    def _move_home(self, service: StockService) -> None:
+    def move_home(self, service: StockService) -> None:
+        """Return the service to node1 if it is elsewhere."""
         if self.wait_served(service) != self.node1.name:
             self.move(service, self.node1)
             self.hbctl(f"group unpin {service.name} --yes")
@@ -166,7 +173,7 @@ class StockCluster:
         self.assert_served(service, self.node1)
         assert service.process in list_processes(self.node1)
         assert service.process not in list_processes(self.node2), f"{service.name} runs on the standby"
-        if disk := self._disks.get(service):
+        if disk := self.disks.get(service):
             assert disk.mounted_on() == [self.node1.name]
             assert not disk.double_mounts, f"the disk of {service.name} was mounted twice"
             assert service.process not in self.observer.duplicates, f"{service.name} ran on both nodes"
@@ -196,7 +203,7 @@ def run_stock_cluster(
     """Yield a healthy cluster that does not manage the services yet.
 
     Args:
-        directory: An empty directory for the disks, hbctl.log and the journal of each node.
+        directory: An empty directory for the disks, commands.log and the journal of each node.
         services: Those to run. The others are disabled.
         base: A Debian tree with all services, or this machine's root file system, which runs this checkout.
         package: The package of hbtui to install in a Debian tree.
@@ -220,8 +227,8 @@ def run_stock_cluster(
             shutil.copy(fence_agent.__file__, node.path("/usr/sbin/fence_lab"))
             node.path("/usr/sbin/fence_lab").chmod(0o755)
             if package is not None:
-                shutil.copy(package, node.path("/tmp/hbtui.deb"))
-                node.run(UNPACK_SCRIPT)
+                shutil.copy(package, node.path(PACKAGE_PATH))
+                node.run(INSTALL_SCRIPT)
 
         run_parallel(prepare, nodes)
         for service in disks:
@@ -254,6 +261,8 @@ def _configure_services(node: Container, services: Sequence[StockService]) -> No
     units = [service.unit for service in services]
     if node.base == HOST_ROOT:
         node.run(ENABLE_SCRIPT.format(units=" ".join(units)))
+    else:
+        node.run("systemctl mask --now apt-daily.timer apt-daily-upgrade.timer logrotate.timer")
     for service in [APACHE] if node.base == HOST_ROOT else describe_services(node.base):
         node.run(f"systemctl stop {service.unit}")
         if service.unit not in units:

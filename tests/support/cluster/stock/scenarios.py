@@ -28,10 +28,11 @@ sys.stdin.read()
 """
 
 
-def add_groups(c: StockCluster) -> None:
+def add_groups(c: StockCluster, options: str = "") -> None:
     """Add each service while it runs on both nodes. A database's disk is mounted over the files that it has open.
 
-    Only node1 may ever answer, and the rows that it has acknowledged must be present after a move.
+    Only node1 may ever answer, and the rows that it has acknowledged must be present after a move. `options` are
+    passed to `hbctl group add`.
     """
     for service in c.services:
         boot_unit = service.wrapper or service.unit
@@ -39,7 +40,7 @@ def add_groups(c: StockCluster) -> None:
             node.run(f"systemctl is-enabled {boot_unit} && systemctl is-active {service.unit}")
         if service.wrapper:
             assert service.unit in c.hbctl(service.format_group_add(service.wrapper), code=1)
-        c.hbctl(service.format_group_add(service.unit))
+        c.hbctl(f"{service.format_group_add(service.unit)} {options}")
         c.assert_served(service, c.node1)
         assert {write.node for write in c.clients[service].acknowledged} == {c.node1.name}
     _wait_for_single_copies(c)
@@ -54,15 +55,15 @@ def kill_servers(c: StockCluster) -> None:
     """Kill each main process. The service must be restarted in place."""
 
     def kill(service: StockService) -> None:
-        pid = _read_property(c.node1, service, "MainPID")
+        pid = read_property(c.node1, service, "MainPID")
         assert pid != "0"
         c.node1.run(f"kill -KILL {pid}")
         # Workers may answer without their parent.
-        wait_for(lambda: _read_property(c.node1, service, "MainPID") not in (pid, "0"), f"{service.name} to restart")
+        wait_for(lambda: read_property(c.node1, service, "MainPID") not in (pid, "0"), f"{service.name} to restart")
         c.assert_served(service, c.node1)
 
     run_parallel(kill, c.services)
-    _clear_failures(c)
+    clear_failures(c)
 
 
 def break_standby(c: StockCluster) -> None:
@@ -77,7 +78,7 @@ def break_standby(c: StockCluster) -> None:
     c.hbctl("health", code=1)
     for service in c.services:
         c.node2.run(f"sed -i '$d' {service.config_file}")
-    _clear_failures(c)
+    clear_failures(c)
     run_parallel(lambda service: c.move(service, c.node2), c.services)
 
 
@@ -88,10 +89,10 @@ def move_during_slow_stop(c: StockCluster) -> None:
         if service.slow_process:
             pid = c.node1.run(f"pgrep -f '{service.slow_process}'").strip()
         else:
-            pid = _read_property(c.node1, service, "MainPID")
+            pid = read_property(c.node1, service, "MainPID")
         with _suspend_process(c.node1, pid):
             c.hbctl(f"group move {service.name} node2 --yes --no-wait")
-            wait_for(lambda: _read_property(c.node1, service, "ActiveState") != "active", f"{service.name} to stop")
+            wait_for(lambda: read_property(c.node1, service, "ActiveState") != "active", f"{service.name} to stop")
             time.sleep(SLOW_STOP_S)
             if service.data_dir:
                 assert c.node1.run(f"ps -o state= {pid}", check=False) == "t\n", f"{service.name} was killed"
@@ -135,7 +136,7 @@ def boot_with_enabled_units(c: StockCluster) -> None:
             exit_codes = [node.execute(f"systemctl start {service.unit}").returncode for node in c.nodes]
             assert any(exit_codes), f"{service.unit} can start on both nodes"
     run_parallel(lambda node: node.run(f"systemctl disable {units}"), c.nodes)
-    _clear_failures(c)
+    clear_failures(c)
 
 
 FAULTS = {
@@ -162,11 +163,11 @@ def _wait_for_single_copies(c: StockCluster) -> None:
     c.observer.forget_duplicates()
 
 
-def _clear_failures(c: StockCluster) -> None:
+def clear_failures(c: StockCluster) -> None:
     run_parallel(lambda service: c.hbctl(f"group cleanup {service.name} --yes"), c.services)
 
 
-def _read_property(node: Container, service: StockService, name: str) -> str:
+def read_property(node: Container, service: StockService, name: str) -> str:
     return node.run(f"systemctl show -P {name} {service.unit}").strip()
 
 
