@@ -496,11 +496,12 @@ def _stop_before_primary(state: EngineState, group: Group, now_ns: int) -> None:
     elif group.phase is GroupPhase.SUSPENDED:  # its ownership is in doubt, so it cannot be kept
         lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
     elif group.phase in ACTIVE_PHASES or (group.phase is GroupPhase.CLAIMING and lifecycle.has_instance):
-        group.log.add("group-stopping", kind="stop", why="primary-stops")
+        reason = dependents.find_stop_reason(state, group)
+        group.log.add("group-stopping", kind="stop", why=reason)
         if group.is_owner:
-            lifecycle.begin_stop(now_ns, AfterStop.KEEP, "primary-stops")
+            lifecycle.begin_stop(now_ns, AfterStop.KEEP, reason)
         else:
-            _stop_unowned(state, group, "primary-stops", now_ns)
+            _stop_unowned(state, group, reason, now_ns)
 
 
 def _share_failed_stop(state: EngineState, group: Group, now_ns: int) -> None:

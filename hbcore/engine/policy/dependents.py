@@ -8,7 +8,7 @@ this node, so it is the same for every cluster size. Only `link_groups` changes 
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.state import EngineState
 
 # -- Relations ---------------------------------------------------------------------------------------------------------
@@ -62,6 +62,15 @@ def include_related(state: EngineState, groups: list[Group]) -> list[Group]:
 def must_stop(state: EngineState, group: Group) -> bool:
     """True if one of the group's primaries is stopped on this node, or is about to stop or start a service."""
     return any(primary.lifecycle.is_changing_services or _is_down(primary) for primary in _list_needed(state, group))
+
+
+def find_stop_reason(state: EngineState, group: Group) -> str:
+    """Return the code for a stop that `must_stop` requires. It is as involuntary as that of the primary."""
+    for primary in list_primaries(state, group):
+        reason, _ = primary.lifecycle.stop_reason
+        if primary.phase not in ACTIVE_PHASES and reason in tuple(OwnershipLoss):
+            return OwnershipLoss(reason)
+    return "primary-stops"
 
 
 def may_start(state: EngineState, group: Group) -> bool:

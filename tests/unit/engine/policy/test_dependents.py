@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import SECOND, ConfigVersion, GroupDef, Resource, ResourcePolicy
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -218,6 +218,18 @@ def test_lost_quorum_removes_the_address_at_once_and_the_storage_last() -> None:
     changes = sim.run(6)
     assert sim.config.groups[0].addresses[0].ip not in sim.owner.kernel.addresses
     assert changes + sim.run(60) == STOPS
+
+
+@pytest.mark.system
+def test_manual_failover_of_a_dependent_holds_if_its_primary_is_lost() -> None:
+    sim = Chain((3, 1), exclusive=(DB,))
+    disk, db, app = sim.config.groups
+    sim.edit(replace(disk, failback=False), replace(db, takeover_delay_ns=MANUAL_TAKEOVER), app)
+    assert sim.run(5) == []
+    sim.owner.suspend_pulse()
+    changes = sim.run(20)
+    sim.owner.resume_pulse()
+    assert sorted(changes + sim.run(20)) == ["+disk@node2", *STOPS]
 
 
 def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
