@@ -24,7 +24,7 @@ from hbcore.model.config import GroupDef
 
 ACTIVE_STATES = ("started", "starting", "stopping")
 COMMAND_TIMEOUT_S = 60.0  # for sending the commands for all groups
-START_TIMEOUT_S = 300.0
+START_TIMEOUT_S = 1200.0  # longer than a service's default start timeout
 IDLE_TIMEOUT_S = 15.0  # stop waiting for a start once no group has been starting for this long
 POLL_INTERVAL_S = 0.2
 

@@ -27,7 +27,7 @@ from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
 
-RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
+RESTART_TIMEOUT_S = 120.0  # a stop, or a start that cannot be resumed, has to finish first
 SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
 PROPOSAL_TIMEOUT_S = 4.0  # for the nodes to commit edited files that all of them have
 EVENT_PREFIX = "reload-"  # identifies the events that hbcored logs about a hot restart

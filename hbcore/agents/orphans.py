@@ -59,6 +59,24 @@ def unregister(pid_dir: Path, pid: int) -> None:
         (pid_dir / str(pid)).unlink()
 
 
+def is_registered(pid_dir: Path | None, pid: int) -> bool:
+    """True if `register` has succeeded, so that the next daemon can find the script."""
+    with contextlib.suppress(OSError):
+        return pid_dir is not None and (pid_dir / str(pid)).stat().st_size > 0
+    return False
+
+
+def has_running_script(pid_dir: Path) -> bool:
+    """True if a registered script has not exited. The processes that it has left behind do not count."""
+    with contextlib.suppress(OSError):
+        for file in pid_dir.iterdir():
+            with contextlib.suppress(OSError, ValueError):
+                start_time, _, _ = file.read_text().partition("\n")
+                if start_time and start_time == _read_start_time(int(file.name)):
+                    return True
+    return False
+
+
 def kill_all(pid_dir: Path, grace_s: float = 0.0) -> list[Orphan]:
     """Kill the sessions of all registered scripts, and block until they are gone or KILL_TIMEOUT_S has passed.
 

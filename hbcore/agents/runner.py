@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import os
+import shutil
 import signal
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -45,6 +47,8 @@ OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, me
 MessageFormatter = Callable[..., str]
 
 PID_DIR_NAME = "scripts"
+LONG_START_DIR_NAME = "starts"
+RESUMED_START_POLL_S = 0.2
 SCRATCH_DIR_NAME = "rsctmp"
 NO_UNIT_FILE = Path(os.devnull)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
@@ -165,6 +169,8 @@ class ResourceRunner:
         self.outputs = OutputStore()
         self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
         self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # status operations in progress, by service key
+        self._long_starts: dict[Path, asyncio.Task[OperationFinished]] = {}  # see `_get_long_start_dir`
+        self._long_start_runs: dict[Path, ScriptRun] = {}  # their scripts, unless an earlier daemon began them
         self._locks: WeakValueDictionary[tuple[str, ...], asyncio.Lock] = WeakValueDictionary()
         self._systemd: SystemdDriver | None = None
         self._primary_units: set[str] = set()  # units that have had a file of their own, unlike an alias
@@ -185,7 +191,8 @@ class ResourceRunner:
         """Run one operation on a resource that is not an address.
 
         Operations on one service run in order, and those on different services concurrently. A start or stop kills a
-        running status script of the same service, because its result would be out of date.
+        running status script of the same service, because its result would be out of date. A stop also interrupts
+        its group's long start of the service, which then gives UNKNOWN. Canceling a long start leaves it running.
 
         Args:
             op_id: The ID to report in the result.
@@ -211,26 +218,54 @@ class ResourceRunner:
         """
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
-        requested_ns = self._now_ns()
         request = effects.RunOperation(
             op_id, group, resource, operation, timeout_ns, not_after_ns, interval_ns, is_exclusive
         )
+        if request.is_long_start:
+            return await self._run_interruptibly(request)
+        if operation == "stop":
+            key = self._get_long_start_dir(request)
+            if script := self._long_start_runs.get(key):
+                script.kill()
+            elif start := self._long_starts.pop(key, None):
+                start.cancel()
+        return await self._run_in_order(request)
+
+    async def _run_interruptibly(self, request: effects.RunOperation) -> OperationFinished:
+        requested_ns = self._now_ns()
+        key = self._get_long_start_dir(request)
+        self._long_starts[key] = asyncio.create_task(self._run_in_order(request))
+        try:
+            return await self._long_starts[key]
+        except asyncio.CancelledError:
+            if key in self._long_starts:  # the daemon is exiting
+                raise
+            return self._finish_operation(request, requested_ns, (OperationOutcome.UNKNOWN, "start-interrupted", {}))
+        finally:
+            self._long_starts.pop(key, None)
+
+    async def _run_in_order(self, request: effects.RunOperation) -> OperationFinished:
+        requested_ns = self._now_ns()
+        resource = request.resource
+        operation = request.operation
         script_result = None
         if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
             stale_status.kill()
         async with self._locks.setdefault(resource.service_id, asyncio.Lock()):
-            agent = await self._find_agent(resource, timeout_ns / 1e9)
+            agent = await self._find_agent(resource, request.timeout_ns / 1e9)
             if operation == "start" and self._prepare_unit_start and find_unit_name(agent):
                 await self._prepare_unit_start()
-            if not_after_ns and self._now_ns() > not_after_ns:
+            if request.not_after_ns and self._now_ns() > request.not_after_ns:
                 result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
+            elif early_result := await self._handle_long_start(agent, request):
+                result = early_result
             else:
                 if operation == "start":
                     self._confirmed_services.discard(resource.service_id)
                 result, script_result = await self._run_agent(agent, request)
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
                     result, script_result = failure
-                elif operation == "stop" and result[0] is OperationOutcome.OK and is_exclusive:
+                elif operation == "stop" and result[0] is OperationOutcome.OK and request.is_exclusive:
                     result = await self._detect_ignored_stop(agent, request) or result
         return self._finish_operation(request, requested_ns, result, script_result)
 
@@ -314,14 +349,66 @@ class ResourceRunner:
     def kill_orphans(self) -> int:
         """Kill the scripts left by the previous daemon and return their number. Call this before any operation.
 
-        Scripts that survive SIGKILL block further operations on their service until they exit.
+        Long starts keep running. Scripts that survive SIGKILL block operations on their service until they exit.
         """
         killed = orphans.kill_all(self.pid_dir)
+        self._track_survivors(killed)
+        return len(killed)
+
+    def _track_survivors(self, killed: Iterable[orphans.Orphan]) -> None:
         for orphan in killed:
             if orphan.survivors and orphan.labels:
                 operation, *service = orphan.labels
                 self._hung.setdefault(tuple(service), []).append(HungOperation(operation, orphan.survivors))
-        return len(killed)
+
+    def _get_long_start_dir(self, request: effects.RunOperation) -> Path:
+        """Return where the script of the resource's long start is registered while it runs. Arguments may be secret."""
+        digest = hashlib.sha256(
+            "\0".join((request.group, *request.resource.identity)).encode(errors="replace")
+        ).hexdigest()
+        return self.pid_dir.with_name(LONG_START_DIR_NAME) / digest
+
+    async def _handle_long_start(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
+    ) -> OperationResult | None:
+        """Prepare or resume a long start, or end an unfinished one. A result means that the agent must not be run."""
+        pid_dir = self._get_long_start_dir(request)
+        unit = self._find_own_unit(agent, request)
+        timeout_s = request.timeout_ns / 1e9
+        if request.is_long_start:
+            if any(pid_dir.glob("*")) and not self._poll_hung(_get_service_key(request.resource)):
+                return await self._resume_script(agent, request)
+            if unit:
+                await self._get_systemd().extend_start_timeout(unit, request.resource.policy.start_ns / 1e9)
+            return None
+        # A probe meets a running script only if the engine has no record of the start.
+        if any(pid_dir.glob("*")) and (request.operation == "stop" or orphans.has_running_script(pid_dir)):
+            self._track_survivors(await asyncio.to_thread(orphans.kill_all, pid_dir))
+        if unit and request.operation == "stop" and request.resource.allows_long_start(request.is_exclusive):
+            return await self._get_systemd().interrupt_start(unit, timeout_s)
+        return None
+
+    async def _resume_script(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
+    ) -> OperationResult:
+        """Wait for the start script that an earlier daemon has left, whose exit code is lost.
+
+        Unless the status then says "running", the outcome is LATE, so that the engine decides on another start.
+        """
+        pid_dir = self._get_long_start_dir(request)
+        deadline_ns = self._now_ns() + request.timeout_ns
+        while orphans.has_running_script(pid_dir):
+            if self._now_ns() >= deadline_ns:
+                return OperationOutcome.UNKNOWN, "start-interrupted", {}  # by the stop that follows
+            await asyncio.sleep(RESUMED_START_POLL_S)
+        shutil.rmtree(pid_dir, ignore_errors=True)
+        policy = request.resource.policy
+        if policy.has_status:
+            status = replace(request, operation="status", timeout_ns=policy.status_ns)
+            (outcome, code, args), _ = await self._run_agent(agent, status)
+            if outcome is OperationOutcome.RUNNING:
+                return OperationOutcome.OK, code, args
+        return OperationOutcome.LATE, "resource-start-expired", {}
 
     async def release_unused_units(self, resources: Iterable[Resource]) -> None:
         """Return every systemd unit that is not among `resources` to systemd's control."""
@@ -493,11 +580,19 @@ class ResourceRunner:
         )
         if operation == "status":
             self._status_runs[key] = run
+        pid_dir = self.pid_dir
+        if request.is_long_start:
+            run.outlives_caller = True
+            pid_dir = self._get_long_start_dir(request)
+            self._long_start_runs[pid_dir] = run
+            with contextlib.suppress(OSError):  # a full disk must not prevent the start
+                pid_dir.mkdir(mode=0o700, parents=True)
         try:
             output_path = output.build_path(self._output_dir, resource.instance_name)
-            result = await run.execute(timeout_ns, output_path, self.pid_dir, (operation, *key))
+            result = await run.execute(timeout_ns, output_path, pid_dir, (operation, *key))
         finally:
             self._status_runs.pop(key, None)
+            self._long_start_runs.pop(pid_dir, None)
         if result.hung is not None:
             self._hung.setdefault(key, []).append(result.hung)
         return result

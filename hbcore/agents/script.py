@@ -1,8 +1,8 @@
 """Run one operation of a script or OCF agent as a child process.
 
 The script runs in its own session and process group, with a clean environment and none of the daemon's file
-descriptors. On timeout, the whole session is killed and the outcome is UNKNOWN; the same is killed if the caller is
-canceled. Processes that a script leaves running never delay its result.
+descriptors. On timeout, the whole session is killed and the outcome is UNKNOWN; the same is normally killed if the
+caller is canceled. Processes that a script leaves running never delay its result.
 """
 
 from __future__ import annotations
@@ -99,6 +99,7 @@ class ScriptRun:
 
     Attributes:
         hung: The processes that survived SIGKILL, if any. It is also set if `execute` is canceled.
+        outlives_caller: If set, canceling `execute` leaves the script running and registered, for the next daemon.
     """
 
     def __init__(
@@ -123,6 +124,7 @@ class ScriptRun:
         self._account: UserAccount | None = None
         self._reap_timeout_s = REAP_TIMEOUT_S
         self.hung: HungOperation | None = None
+        self.outlives_caller = False
 
     @classmethod
     def for_command(
@@ -170,6 +172,7 @@ class ScriptRun:
         except OSError as error:  # out of file descriptors
             return self._build_spawn_failure(error, started_s)
         err = out
+        is_left_running = False
         try:
             try:
                 if self._operation in STDOUT_OPERATIONS:
@@ -196,13 +199,15 @@ class ScriptRun:
                 hung=self.hung,
             )
         except asyncio.CancelledError:
-            self.hung = await self._kill_session(process, ())
+            is_left_running = self.outlives_caller and not self._killed and orphans.is_registered(pid_dir, process.pid)
+            if not is_left_running:
+                self.hung = await self._kill_session(process, ())
             raise
         finally:
-            if self._process is not None and self._process.returncode is None:
+            if self._process is not None and not is_left_running:
                 self._kill_group()  # do not leave the script running after an exception
-            if self._process is not None and pid_dir is not None and self.hung is None:
-                orphans.unregister(pid_dir, self._process.pid)
+                if pid_dir is not None and self.hung is None:
+                    orphans.unregister(pid_dir, self._process.pid)
             if err is not out:
                 err.close()
             out.close()

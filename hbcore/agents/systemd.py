@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
+import signal
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
@@ -39,6 +41,8 @@ Restart=no
 HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
 PENDING_POLL_S = 0.2
+DEADLOCK_POLL_S = 1.0
+TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
 
 NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
 SURVIVOR_CODES = ("unit-hangs", "unit-survives")  # systemd considers the unit stopped, but its service may be running
@@ -74,6 +78,7 @@ class SystemdDriver:
         self._socket_path = socket_path
         self._drop_in_dir = drop_in_dir
         self._run_query = run_query
+        self._interrupted: set[str] = set()  # units that may have processes left from an interrupted start
 
     async def run(self, unit: str, operation: str, timeout_s: float, *, is_exclusive: bool = True) -> UnitResult:
         """Run "start", "stop" or "status" on a unit, with the outcomes of `ResourceRunner.run`.
@@ -97,6 +102,45 @@ class SystemdDriver:
             return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "reason": str(error.text)}
         except (OSError, EOFError) as error:
             return error_outcome, "systemd-unreachable", {"unit": unit, "reason": str(error) or type(error).__name__}
+
+    async def extend_start_timeout(self, unit: str, timeout_s: float) -> None:
+        """Keep systemd from ending a service's start before `timeout_s`. If that fails, the unit's timeout applies."""
+        if not unit.endswith(".service"):
+            return
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                if await self._read_property(unit, "TimeoutStartUSec", "Service") >= timeout_s * 1e6:
+                    return
+                path = self._drop_in_dir / f"{unit}.d" / TIMEOUT_DROP_IN_NAME
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(f"# Written by hbcored.\n[Service]\nTimeoutStartSec={math.ceil(timeout_s)}\n")
+                await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+
+    async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
+        """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.
+
+        systemd skips ExecStop= for such a unit (systemd.service(5)), and KillMode= may spare the service, as it does
+        for every init script. The remaining processes therefore get SIGTERM.
+        """
+        try:
+            async with asyncio.timeout(timeout_s):
+                if await self._read_property(unit, "ActiveState") == "activating":
+                    self._interrupted.add(unit)
+                if unit not in self._interrupted:
+                    return None
+                await self._run_job("StopUnit", unit, "stop")
+                with contextlib.suppress(DBusError):  # it has no processes
+                    await self._call(MANAGER_PATH, MANAGER_INTERFACE, "KillUnit", "ssi", [unit, "all", signal.SIGTERM])
+                while await self._list_pids(unit):  # noqa: ASYNC110  (systemd sends no signal for that)
+                    await asyncio.sleep(PENDING_POLL_S)
+        except TimeoutError:
+            args = {"unit": unit, "operation": "stop", "action": "stop", "seconds": f"{timeout_s:g}"}
+            return OperationOutcome.UNKNOWN, "unit-timeout", args
+        except (DBusError, OSError, EOFError) as error:
+            if unit in self._interrupted:
+                return OperationOutcome.UNKNOWN, "systemd-unreachable", {"unit": unit, "reason": str(error)}
+        self._interrupted.discard(unit)
+        return None
 
     async def find_survivors(self, unit: str, timeout_s: float) -> UnitResult | None:
         """Return an UNKNOWN result if the unit's service has outlived its stop. None if not, or if systemd cannot tell.
@@ -137,6 +181,7 @@ class SystemdDriver:
         for unit in units:
             with contextlib.suppress(OSError):
                 (self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME).unlink()
+                (self._drop_in_dir / f"{unit}.d" / TIMEOUT_DROP_IN_NAME).unlink()
         with contextlib.suppress(DBusError, OSError, EOFError):
             await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
 
@@ -246,12 +291,31 @@ class SystemdDriver:
         mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
         queued_at = time.time()
         request = Message(SYSTEMD_NAME, MANAGER_PATH, MANAGER_INTERFACE, method, signature="ss", body=[unit, mode])
-        result = await run_request(self._socket_path, lambda connection: connection.run_job(request))
+        watcher = asyncio.create_task(self._prevent_deadlock(method, unit))
+        try:
+            result = await run_request(self._socket_path, lambda connection: connection.run_job(request))
+        finally:
+            watcher.cancel()
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
         summary = await self._summarize_journal(unit, queued_at)
         return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "output": summary}
+
+    async def _prevent_deadlock(self, method: str, unit: str) -> None:
+        """Exempt the unit's job from ordering if it waits while systemd stops or restarts hbcored.
+
+        The job is ordered after that stop (systemd.unit(5), Before=), which in turn waits for this operation. systemd
+        merges the second request into the job, and the jobs of its dependencies stay queued.
+        """
+        while True:
+            await asyncio.sleep(DEADLOCK_POLL_S)
+            with contextlib.suppress(DBusError, OSError, EOFError):
+                (jobs,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "ListJobs", "", [])
+                is_waiting = any(name == unit and state == "waiting" for _, name, _, state, *_ in jobs)
+                is_stopping = any(name == HBCORED_UNIT and kind in ("stop", "restart") for _, name, kind, *_ in jobs)
+                if is_waiting and is_stopping:
+                    await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, "ignore-dependencies"])
 
     async def _summarize_journal(self, unit: str, since: float) -> str:
         """Return a summary of the unit's last journal lines, or "" if they cannot be read.

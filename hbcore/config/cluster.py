@@ -255,7 +255,7 @@ def _build_group(
         source = f"{file_names[2]}:{declared.line}"
         if not exclusive:
             _check_non_exclusive(group, options, report)
-    resources = _apply_policies(group, options, report)
+    resources = _apply_policies(group, options, exclusive, report)
     enabled_count = _count_enabled(resources, options, report)
     failover = options.get_value("failover")
     failback = options.get_value("failback")
@@ -315,9 +315,11 @@ def _count_enabled(resources: Sequence[Resource], options: GroupOptions, report:
     return count or len(resources)
 
 
-def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemReport) -> tuple[Resource, ...]:
+def _apply_policies(
+    group: GroupLine, options: GroupOptions, is_exclusive: bool, report: ProblemReport
+) -> tuple[Resource, ...]:
     """Return the group's resources with their monitoring, timeout and failure settings from hbcore.yaml."""
-    resources = {r.name: r for r in group.resources}
+    resources = {r.name: replace(r, policy=r.get_default_policy(is_exclusive)) for r in group.resources}
     for entry in options.policies:
         resource = resources.get(entry.resource)
         if resource is None:
@@ -329,7 +331,10 @@ def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemRepo
             report.error(entry.line, "policy-on-vip", resource=entry.resource)
         else:
             check = entry.check and replace(entry.check, name=entry.check.name or resource.name)
-            resources[resource.name] = replace(resource, policy=entry.policy, check=check)
+            policy = entry.policy
+            if not entry.has_start_timeout:
+                policy = replace(policy, start_ns=resource.policy.start_ns)
+            resources[resource.name] = replace(resource, policy=policy, check=check)
             _check_declarations(resources[resource.name], entry.line, report)
             if entry.policy.per_node and (disk := _find_disk_before(group, resource.name)):
                 report.warning(entry.line, "per-node-after-disk", resource=resource.name, disk=disk.name)

@@ -23,11 +23,13 @@ from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
+from hbcore.host import clock
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
 from hbcore.host.storage.resource_records import RecordStore
 from hbcore.messages.coded_text import coded
+from hbcore.model.config import MIN_START_NS
 from hbcore.model.effects import (
     LogEvent,
     OutdateReplica,
@@ -60,7 +62,6 @@ class EffectExecutor:
     """The daemon's implementation of `hbcore.engine.effect_dispatch.EffectHandler`.
 
     Attributes:
-        active_operations: The number of starts, stops and hooks in progress. A batch of addresses counts as one.
         drbd: Outdates replicas; None until a group has one.
     """
 
@@ -110,7 +111,8 @@ class EffectExecutor:
             log: Writes to the event log.
             shut_down: Ends the daemon. Its argument is True if every group was stopped and released.
         """
-        self.active_operations = 0
+        self._operation_count = 0  # starts, stops and hooks in progress; a batch of addresses counts as one
+        self._long_starts: dict[int, int] = {}  # when each of those that are long starts began, by operation ID
         self.send_to_pulse = send_to_pulse
         self.shut_down = shut_down
         self.announce = arp.announce
@@ -140,6 +142,12 @@ class EffectExecutor:
         self._retry_size = 1  # groups in the next report of late starts
         self._retry_lock = asyncio.Lock()
 
+    @property
+    def active_operations(self) -> int:
+        """The number of operations for which a hot restart must wait. The next daemon can resume a long start."""
+        resumable = sum(clock.now_ns() - began_ns >= MIN_START_NS for began_ns in self._long_starts.values())
+        return self._operation_count - resumable
+
     def log_event(self, event: LogEvent) -> None:
         self._log(event)
 
@@ -155,7 +163,7 @@ class EffectExecutor:
         self._spawn(self.drbd.outdate(outdate))
 
     def run_hook(self, run: RunHook) -> None:
-        self.active_operations += 1  # at once, so that no hot restart begins between the commands of a hook
+        self._operation_count += 1  # at once, so that no hot restart begins between the commands of a hook
         self._spawn(self._run_hook(run))
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
@@ -170,9 +178,11 @@ class EffectExecutor:
             detail = coded("record-unwritable", error=self._records.error)
             self._step(OperationFinished(run.op, OperationOutcome.FAILED, detail))
             return
-        self.active_operations += run.operation != "status"
+        self._operation_count += run.operation != "status"
         await self._claims.wait_released(run)
         self._release_check.prepare(run)
+        if run.is_long_start:
+            self._long_starts[run.op] = clock.now_ns()
         result = await self._runner.run(
             run.op,
             run.resource,
@@ -183,16 +193,17 @@ class EffectExecutor:
             interval_ns=run.interval_ns,
             is_exclusive=run.is_exclusive,
         )
+        self._long_starts.pop(run.op, None)
         result = await self._release_check.verify(run, result)
         if run.operation == "start" and result.outcome in (OperationOutcome.FAILED, OperationOutcome.UNKNOWN):
             await self._disk_space.measure(run.group)  # before the engine unmounts the group's disks
-        self.active_operations -= run.operation != "status"
+        self._operation_count -= run.operation != "status"
         (result,) = await self._mark_hung_mounts([run], [result])
         await self._report_script(result)
 
     async def _run_hook(self, run: RunHook) -> None:
         result = await self._hooks.run(run)
-        self.active_operations -= 1
+        self._operation_count -= 1
         await self._report_script(result)
 
     async def _report_script(self, result: OperationFinished) -> None:
@@ -203,18 +214,18 @@ class EffectExecutor:
         if result.outcome is not OperationOutcome.LATE:
             self._step(result)
             return
-        self.active_operations += 1  # a hot restart would mistake the waiting operation for an interrupted one
+        self._operation_count += 1  # a hot restart would mistake the waiting operation for an interrupted one
         async with self._retry_lock:
-            self.active_operations -= 1
+            self._operation_count -= 1
             self._boost.renew()
             self._step(result)
             await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _run_addresses(self, runs: Sequence[RunOperation]) -> None:
         valid_s = {group: self._gates.get_lifetime_s(group) for group in {run.group for run in runs}}
-        self.active_operations += runs[0].operation != "status"
+        self._operation_count += runs[0].operation != "status"
         results = await self._runner.run_addresses(runs, valid_s)
-        self.active_operations -= runs[0].operation != "status"
+        self._operation_count -= runs[0].operation != "status"
         if runs[0].operation == "start":
             self._report_address_starts(runs, results)
         else:

@@ -101,6 +101,7 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     group.lifecycle.expire_failure(now_ns, restarts_timeout=influence.must_keep_failure(state, group, now_ns))
     if group.ownership.declined_start and state.running_node(group.name, now_ns):
         group.ownership.declined_start = False
+    group.lifecycle.conclude_long_starts(now_ns)
     _conclude_move(state, group, now_ns)
     _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)

@@ -248,7 +248,7 @@ class ResourcePolicy(Struct, frozen=True):
     """Monitoring, timeouts and failure handling of a resource."""
 
     monitor_ns: int = 10 * SECOND  # interval between status checks while running; 0 disables them
-    start_ns: int = 60 * SECOND  # timeout of the start operation
+    start_ns: int = 60 * SECOND  # timeout of the start operation; see also `Resource.get_default_policy`
     stop_ns: int = 60 * SECOND  # timeout of the stop operation
     status_ns: int = 20 * SECOND  # timeout of the status operation
     restarts: int = 3  # in-place restarts allowed within `failure_timeout_ns`; the next failure moves the group
@@ -260,6 +260,10 @@ class ResourcePolicy(Struct, frozen=True):
 
 
 DEFAULT_RESOURCE_POLICY = ResourcePolicy()
+LONG_START_POLICY = ResourcePolicy(start_ns=900 * SECOND)  # as in MariaDB's systemd unit
+# A stop or a hot restart waits until a long start is this old. An ordinary start has ended by then, and a slow one has
+# written the PID file that its stop needs.
+MIN_START_NS = 5 * SECOND
 MANUAL_TAKEOVER = -1  # value of GroupDef.takeover_delay_ns that disables automatic takeover
 VOLUME_AGENTS = ("ZFS", "LVM", "LVM-activate", "Raid1", "mdraid")
 NOTIFIER_AGENTS = frozenset({"AudibleAlarm", "MailTo", "SysInfo", "WinPopup"})
@@ -353,6 +357,15 @@ class Resource(Struct, frozen=True):
     def is_route(self) -> bool:
         """True if the resource only adds routes, which the kernel may delete together with an address."""
         return self.is_source_address or (self.agent, self.kind) == ("ocf", "heartbeat:Route")
+
+    def allows_long_start(self, is_exclusive: bool) -> bool:
+        """True for a service of an exclusive group, whose start may include a crash recovery (docs/decisions/0058)."""
+        is_infrastructure = self.is_storage or self.is_route or self.kind in DIRECTOR_AGENTS
+        return is_exclusive and self.is_service and not is_infrastructure
+
+    def get_default_policy(self, is_exclusive: bool) -> ResourcePolicy:
+        """Return the settings that apply where hbcore.yaml has none."""
+        return LONG_START_POLICY if self.allows_long_start(is_exclusive) else DEFAULT_RESOURCE_POLICY
 
     @property
     def is_monitored(self) -> bool:

@@ -164,13 +164,14 @@ class RecordStage(StrEnum):
 
 
 class ResourceRecord(Struct, frozen=True):
-    """The record of a resource that may be running on this node. The flags are those of `ResourceState`."""
+    """The record of a resource that may be running on this node. The other fields are those of `ResourceState`."""
 
     name: str
     stage: RecordStage
     has_said_running: bool = False
     has_said_stopped: bool = False
     is_settling: bool = False
+    long_start_since_ns: int = 0
 
 
 class GroupRecord(Struct, frozen=True):
@@ -187,7 +188,10 @@ class WriteRecord(Struct, frozen=True, tag="write-record"):
 
 
 class RunOperation(Struct, frozen=True, tag="run-operation"):
-    """Run a resource agent. Answered by `OperationFinished` with the same `op`."""
+    """Run a resource agent. Answered by `OperationFinished` with the same `op`.
+
+    A long start outlives the daemon. The group's next start of that resource waits for it, and a stop interrupts it.
+    """
 
     op: int  # operation ID
     group: str
@@ -197,6 +201,10 @@ class RunOperation(Struct, frozen=True, tag="run-operation"):
     not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
     interval_ns: int = 0  # of a recurring monitor; 0 for a probe and any other operation
     is_exclusive: bool = True  # the group is exclusive
+
+    @property
+    def is_long_start(self) -> bool:
+        return self.operation == "start" and self.resource.allows_long_start(self.is_exclusive)
 
 
 class RunHook(Struct, frozen=True, tag="run-hook"):

@@ -25,7 +25,7 @@ from hbtui.state.model import AppModel
 from hbtui.views import formatting, validation
 
 PROGRESS_INTERVAL_S = 3.0
-SETTLE_TIMEOUT_S = 900.0  # longer than the stop and start timeouts of a database
+SETTLE_TIMEOUT_S = 1200.0  # longer than the stop and start timeouts of a database
 OBSERVE_TIMEOUT_S, OBSERVE_INTERVAL_S = 20.0, 0.25  # for reading the result from another node's status
 BUSY_TARGET_GRACE_S = 10.0  # how long an operation stays with a connected node whose status is overdue
 

@@ -29,6 +29,7 @@ from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBL
 from hbcore.group_options import GROUP_OPTIONS, GroupOption
 from hbcore.messages import format_message
 from hbcore.model.config import (
+    LONG_START_POLICY,
     SECOND,
     CheckDef,
     CheckKind,
@@ -269,7 +270,9 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
         "monitor_interval": f"The interval between `status` checks, at least "
         f"{format_time(hbcore_yaml.MIN_MONITOR_INTERVAL_NS)}, or `{hbcore_yaml.MONITOR_NEVER}`. The first checks "
         "follow the start at once and after 1 s",
-        "start_timeout": "The timeout of the `start` operation",
+        "start_timeout": "The timeout of the `start` operation. For a service in an exclusive group, the default is "
+        f"{format_time(LONG_START_POLICY.start_ns)}, and it lasts until the first passed `check`; see "
+        "[long starts](../guide/resources.md#long-starts)",
         "stop_timeout": "The timeout of the `stop` operation",
         "monitor_timeout": "The timeout of the `status` operation",
         "settle": "How long `status` may still say stopped after a successful `start`. After that, the start has "

@@ -50,6 +50,7 @@ from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
+START_TIMEOUT_S = 1200.0  # for a stop, and then a service's default start timeout
 REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
 POLL_INTERVAL_S = 0.05
 EDIT_NOTICE_S = 3.0  # for a peer to notice files that were just copied to it
@@ -243,7 +244,7 @@ class Rollout:
                     "group-not-moved", group=group.display_name, node=group.node, reason=_format_reasons(group)
                 )
             if group.state == "failed" or waited_s > (
-                TRANSITION_TIMEOUT_S if group.state in ("starting", "stopping") else EFFECT_TIMEOUT_S
+                START_TIMEOUT_S if group.state in ("starting", "stopping") else EFFECT_TIMEOUT_S
             ):
                 raise ControlError(
                     "group-not-started", group=group.display_name, state=group.state, reason=_format_reasons(group)

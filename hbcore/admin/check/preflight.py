@@ -27,7 +27,7 @@ from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicas
 from hbcore.admin.check.scripts import check_status_action
 from hbcore.agents import metadata, ocf, route
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import NO_DIRECTOR_FILE, UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_time
@@ -55,7 +55,6 @@ from hbcore.host.storage.node_state import has_run_config
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
-    DEFAULT_RESOURCE_POLICY,
     SECOND,
     Address,
     ClusterConfig,
@@ -359,7 +358,6 @@ def _check_agents(
                 scripts[resource.kind] = agent.path
                 installed.append(units.ConfiguredAgent(agent, resource, group.location.line))
                 check_agent(agent, resource, group.location.line, findings)
-                _check_start_timeout(agent, resource, group, findings)
                 check_status_action(agent, resource, group.location.line, findings)
                 promotable.check_promotion(agent, resource, group.location.line, findings)
             elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
@@ -377,25 +375,6 @@ def check_agent(agent: ResolvedAgent, resource: Resource, line: int, findings: P
     """
     _check_permissions(agent.path, line, findings)
     _check_ocf_parameters(agent, resource, line, findings)
-
-
-def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupDef, findings: ProblemReport) -> None:
-    """Warn if a systemd unit's start timeout exceeds the resource's default one.
-
-    A database in crash recovery may need the longer time, and would then fail to start on every node.
-    """
-    if agent.kind is AgentClass.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
-        unit_timeout_s = metadata.read_unit_timeouts(agent.path, UNIT_DIRS).get("start", 0)
-        if unit_timeout_s * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
-            findings.warning(
-                group.location.line,
-                "unit-start-timeout",
-                unit=agent.name,
-                seconds=unit_timeout_s,
-                timeout=DEFAULT_RESOURCE_POLICY.start_ns // SECOND,
-                group=group.display_name,
-                resource=resource.name,
-            )
 
 
 def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:

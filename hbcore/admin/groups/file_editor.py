@@ -32,6 +32,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.edit.resource_spec import StoredResource
+from hbcore.config.exclusivity import classify_group
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
@@ -41,7 +42,6 @@ from hbcore.host.storage.config_versions import LDIRECTORD_CF
 from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import (
-    DEFAULT_RESOURCE_POLICY,
     SECOND,
     ClusterConfig,
     Problem,
@@ -52,11 +52,6 @@ from hbcore.model.config import (
 from hbcore.redact import MASK, mask_secrets
 
 CONSTRAINT_KEYS = {"runs-with": "runs_with", "never-with": "never_with", "starts-after": "starts_after"}  # in YAML
-_DEFAULT_TIMEOUTS_NS = {  # by the agent's action
-    "start": DEFAULT_RESOURCE_POLICY.start_ns,
-    "stop": DEFAULT_RESOURCE_POLICY.stop_ns,
-    "monitor": DEFAULT_RESOURCE_POLICY.status_ns,
-}
 
 
 class GroupFileEditor:
@@ -229,6 +224,14 @@ class GroupFileEditor:
 
     def _map_options(self) -> dict[str, GroupOptions]:
         return {options.group: options for options in hbcore_yaml.parse(self.yaml)[0].groups}
+
+    def _will_be_exclusive(self, line: GroupLine, given: GroupSettings) -> bool:
+        options = self._map_options().get(line.name) or GroupOptions(line.name)
+        declared = settings.parse_group_options(given.options).get("exclusive", options.get_value("exclusive").word)
+        if declared:
+            return declared == "true"
+        is_exclusive, _, _ = classify_group(line.resources)
+        return is_exclusive
 
     def _map_titles(self) -> dict[str, str]:
         options = self._map_options()
@@ -431,10 +434,11 @@ class GroupFileEditor:
         words = haresources_edit.list_words(self.files.haresources)[group][1:]
         indexes = {word: n for n, word in enumerate(words)}
         changed = [item for item in changed if item.word in indexes]  # the others were both replaced and dropped
+        is_exclusive = self._will_be_exclusive(lines[group], given)
         policies: dict[int, Policy] = {}
         for item in changed:
             resource = lines[group].resources[indexes[item.word]]
-            advised = _read_advised_timeouts(resource, self._context.config_dir) if item in new else {}
+            advised = _read_advised_timeouts(resource, is_exclusive, self._context.config_dir) if item in new else {}
             policies[indexes[item.word]] = advised | (policy or {})
         for index, values in settings.parse_policy_options(given.policy, self.list_members(group)).items():
             policies[index] = policies.get(index, {}) | values
@@ -614,7 +618,7 @@ def _refuse_bad_spec(spec: str) -> Iterator[None]:
         raise ControlError(error.code, **error.message_args) from None
 
 
-def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:
+def _read_advised_timeouts(resource: Resource, is_exclusive: bool, config_dir: Path) -> Policy:
     """Return the timeouts of an OCF agent or systemd unit that exceed the defaults."""
     agent = find_agent(resource, AgentPaths(config_dir)) if resource.address is None else None
     if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):
@@ -624,9 +628,11 @@ def _read_advised_timeouts(resource: Resource, config_dir: Path) -> Policy:
         if agent.kind is AgentClass.OCF
         else metadata.read_unit_timeouts(agent.path, UNIT_DIRS)
     )
+    default = resource.get_default_policy(is_exclusive)
+    defaults_ns = {"start": default.start_ns, "stop": default.stop_ns, "monitor": default.status_ns}
     return {
         f"{action}_timeout": str(timeouts_s[action])
-        for action, default_ns in _DEFAULT_TIMEOUTS_NS.items()
+        for action, default_ns in defaults_ns.items()
         if timeouts_s.get(action, 0) * SECOND > default_ns
     }
 

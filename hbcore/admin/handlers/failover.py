@@ -46,7 +46,7 @@ from hbcore.pacemaker.cib.rules import parse_date
 from hbcore.paths import get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
 
-MOVE_TIMEOUT_S = 900  # longer than the stop and start timeouts of a database
+MOVE_TIMEOUT_S = 1200  # longer than the stop and start timeouts of a database
 PIN_DURATION_S = 1200  # outlasts a move and its probes, and ends the test's pin if the job is killed
 PIN_REASON = "hbctl group test"
 ANSWER_TIMEOUT_S = 10.0  # a service may open its port some time after its start has returned

@@ -58,7 +58,7 @@ RETIRED_HA_CF = "ha.cf.migrated"
 POLL_INTERVAL_S = 0.5
 TIMEOUT_S = 120.0  # for the nodes to agree, or for the probes
 MISMATCH_TIMEOUT_S = 30.0  # for the probes of both cluster managers to agree; hbcored repeats its own periodically
-START_TIMEOUT_S = 600.0  # for Pacemaker to start what is down, which can include a database's crash recovery
+START_TIMEOUT_S = 1200.0  # for Pacemaker to start what is down, which can include a database's crash recovery
 FOREVER_S = 0xFFFFFFFF  # INFINITY_LIFE_TIME in the kernel
 
 

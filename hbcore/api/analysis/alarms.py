@@ -72,6 +72,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("cannot-run",         "group",   "redundancy",    command="config check"),
     Cause("service-failed",     "group",   "failed-before", "fix-service", verb="cleanup", view="logs"),
     Cause("failure-ignored",    "group",   "clients",       "fix-and-restart", verb="group-restart", view="logs"),
+    Cause("slow-start",         "group",   "clients",       view="logs"),
     Cause("no-leader",          "group",   "clients"),
     Cause("check-failed",       "group",   "clients",       "fix-check", "group show {group}"),
     Cause("standby-check",      "group",   "redundancy",    "fix-check", "group show {group}"),
@@ -319,6 +320,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-hook-failed":            AlarmKind("hook-failed", "warning", "group", LATER),
     "alarm-suspended":              AlarmKind("suspended", "warning", "", None),
     "health-resource-disabled":     AlarmKind("disabled", "warning", "", None, is_migratable=True),
+    "alarm-start-slow":             AlarmKind("slow-start", "warning", "group", SOON),
     "alarm-group-overdue":          AlarmKind("group-down", "critical", "group", SOON, "outage"),
     # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
     GROUP_DOWN:                     AlarmKind("group-down", "critical", "", 20.0, "outage", is_outage=True),

@@ -130,6 +130,7 @@ class PolicyEntry(Struct, frozen=True):
     check: CheckDef | None = None  # its name is "" if it is defined inline
     params: tuple[Parameter, ...] = ()
     disabled: bool = False
+    has_start_timeout: bool = False  # otherwise the default depends on the resource and its group
 
 
 class OptionValue(Struct, frozen=True):
@@ -386,4 +387,6 @@ def _parse_policy(
     check = definitions.parse_resource_check(entries.get("check"))
     policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
     disabled = bool(_parse_boolean(entries, "disabled", report))
-    return PolicyEntry(resource, key_line, policy, check, params.parse(entries, report), disabled)
+    return PolicyEntry(
+        resource, key_line, policy, check, params.parse(entries, report), disabled, "start_ns" in overrides
+    )

@@ -43,6 +43,7 @@ from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
 
 # These only state that a link is silent, not why.
+SLOW_START_NS = 60 * SECOND  # any other start would have timed out by then
 INCONCLUSIVE_CAUSES = ("link-nothing-received", "link-nothing-received-unfiltered", "link-serial-no-data")
 
 
@@ -263,6 +264,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     _add_unknown_state_alarm(state, group, inputs, now_ns, alarm)
     _add_failure_alarms(state, group, inputs, now_ns, alarm)
     _add_resource_alarms(state, group, alarm)
+    _add_slow_start_alarm(state, group, now_ns, alarm)
     if devices := ", ".join(group.environment.no_carrier):
         alarm("alarm-carrier", name, group.carrier_lost_ns, group=display_name, node=state.node_name, device=devices)
     _add_check_alarms(state, group, now_ns, alarm)
@@ -386,6 +388,22 @@ def _add_resource_alarms(state: EngineState, group: Group, alarm: RaiseAlarm) ->
         alarm("alarm-not-installed", group.name, resource=first.resource.name, **args)
 
 
+def _add_slow_start_alarm(state: EngineState, group: Group, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise an alarm for the first service that has been starting on this node for SLOW_START_NS."""
+    for entry in group.lifecycle.resources:
+        if 0 < entry.long_start_since_ns <= now_ns - SLOW_START_NS:
+            alarm(
+                "alarm-start-slow",
+                group.name,
+                entry.long_start_since_ns,
+                group=group.definition.display_name,
+                resource=entry.resource.name,
+                node=state.node_name,
+                seconds=f"{entry.resource.policy.start_ns / SECOND:.0f}",
+            )
+            return
+
+
 def _add_overdue_alarm(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:
     """Raise an alarm if a wanted group has run nowhere for longer than its operations may take.
 
@@ -428,7 +446,8 @@ def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Rais
     A failure is expected on a node in standby, and while an operator has stopped the group.
     """
     name, display_name = group.name, group.definition.display_name
-    if ignored := [entry.resource.name for entry in group.lifecycle.running if entry.check_passing is False]:
+    started = (entry for entry in group.lifecycle.running if not entry.awaits_check)
+    if ignored := [entry.resource.name for entry in started if entry.check_passing is False]:
         args = {"node": state.node_name, "resources": abbreviate_names(ignored)}
         alarm("alarm-resource-check", name, group=display_name, **args)
     if not group.definition.checks or not state.is_enabled(name):

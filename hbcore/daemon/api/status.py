@@ -442,7 +442,7 @@ def _build_resource(
             resource_state = "unknown"
     elif member.state is ResourcePhase.STOPPED:
         node = ""
-    elif member.is_settling:
+    elif member.is_start_unconfirmed:
         resource_state = "starting"
     elif member.finding is MonitorFinding.FAILED:
         resource_state = "failed"

@@ -181,6 +181,7 @@ class GroupLifecycle:
             entry.has_said_running = record.has_said_running
             entry.has_said_stopped = record.has_said_stopped
             entry.is_settling = record.is_settling
+            entry.long_start_since_ns = record.long_start_since_ns
 
     def skip_probe(self) -> None:
         """Mark all resources as stopped, and never probe them. Only for a witness, or a stopped and removed group."""
@@ -277,8 +278,8 @@ class GroupLifecycle:
 
     @property
     def busy(self) -> bool:
-        """True if an operation is in progress. Monitors do not count, because a start or stop cancels them."""
-        return any(entry.op and entry.operation is not Operation.MONITOR for entry in self.resources)
+        """True if an operation other than a monitor is in progress."""
+        return any(entry.is_busy for entry in self.resources)
 
     @property
     def stopped(self) -> bool:
@@ -311,7 +312,12 @@ class GroupLifecycle:
         """The records of the resources that may be running, in start order."""
         return tuple(
             ResourceRecord(
-                entry.resource.name, entry.record, entry.has_said_running, entry.has_said_stopped, entry.is_settling
+                entry.resource.name,
+                entry.record,
+                entry.has_said_running,
+                entry.has_said_stopped,
+                entry.is_settling,
+                entry.long_start_since_ns,
             )
             for entry in self.resources
             if entry.record is not None
@@ -346,7 +352,7 @@ class GroupLifecycle:
     def has_all_services(self) -> bool:
         """True if every service runs, and its start is confirmed. A route that is being restored counts as running."""
         services = (entry for entry in self.resources if entry.resource.is_service and not entry.is_being_restored)
-        return all(entry.state is ResourcePhase.STARTED and not entry.is_settling for entry in services)
+        return all(entry.state is ResourcePhase.STARTED and not entry.is_start_unconfirmed for entry in services)
 
     @property
     def is_changing_services(self) -> bool:
@@ -377,20 +383,22 @@ class GroupLifecycle:
 
     @property
     def is_serving(self) -> bool:
-        """True if the group is running, and the status of each monitored resource has confirmed its start."""
+        """True if the group is running, and the start of each resource has been confirmed."""
         return self.phase is GroupPhase.RUNNING and not self._is_incomplete
 
     @property
     def is_starting(self) -> bool:
-        """True from the beginning of the group's start, or of a resource's, until a status has confirmed it."""
+        """True from the beginning of the group's start, or of a resource's, until it has been confirmed."""
         if self.phase not in (GroupPhase.STARTING, GroupPhase.RUNNING):
             return False
-        is_pending = any(entry.state is ResourcePhase.STARTING or entry.is_settling for entry in self.resources)
+        is_pending = any(
+            entry.state is ResourcePhase.STARTING or entry.is_start_unconfirmed for entry in self.resources
+        )
         return is_pending or not self.has_started
 
     @property
     def _is_incomplete(self) -> bool:
-        return any(entry.is_settling or entry.is_deferred for entry in self.resources)
+        return any(entry.is_start_unconfirmed or entry.is_deferred for entry in self.resources)
 
     @property
     def needs_recovery(self) -> bool:
@@ -490,10 +498,10 @@ class GroupLifecycle:
 
     def _prepare_start(self, now_ns: int) -> None:
         for entry in self.running:
-            if entry.presumed_running:
-                self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
-            else:
+            if not entry.presumed_running:
                 entry.record = RecordStage.STARTED
+            elif not entry.long_start_since_ns:
+                self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
         self._schedule_rechecks(now_ns)
 
     def _schedule_rechecks(self, now_ns: int) -> None:
@@ -568,6 +576,7 @@ class GroupLifecycle:
         for entry in self.resources:
             entry.op = entry.retry_ns = 0
             entry.is_settling = False
+            entry.long_start_since_ns = 0
             entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
         self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
         self.seeks_stray_copies = False
@@ -639,6 +648,21 @@ class GroupLifecycle:
             self.log.add("failure-expired")
         elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:
             self.failed, self.failed_earlier = False, True
+
+    def conclude_long_starts(self, now_ns: int) -> None:
+        """End the long starts that await nothing more. One whose check still fails at its timeout has failed."""
+        for entry in self.resources:
+            if not entry.long_start_since_ns or not entry.is_started:
+                continue
+            if entry.awaits_check:
+                is_overdue = now_ns - entry.long_start_since_ns >= entry.resource.policy.start_ns
+                if not is_overdue or self.phase is not GroupPhase.RUNNING:
+                    continue
+                if entry.check_passing is False:
+                    entry.detail = entry.check_output
+                    self._fail_start(now_ns, entry)
+            entry.long_start_since_ns = 0
+            self._count_check_failure(now_ns, entry)
 
     @property
     def failure_timeout_ns(self) -> int:
@@ -725,10 +749,15 @@ class GroupLifecycle:
 
     def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
         """Probe the resources. The state of a script that is declared to have no status follows from its record."""
+        queried = []
         for entry in due:
-            if not entry.resource.policy.has_status:
+            if entry.long_start_since_ns and entry.record is RecordStage.STARTING:
+                entry.resume_long_start(now_ns)
+            elif entry.resource.policy.has_status:
+                queried.append(entry)
+            else:
                 self._probe_done(now_ns, entry, OperationFinished(0, OperationOutcome.UNSUPPORTED))
-        return self._query_statuses([entry for entry in due if entry.resource.policy.has_status], purpose, next_op)
+        return self._query_statuses(queried, purpose, next_op)
 
     def _next_monitors(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
         due = [entry for entry in entries if 0 < entry.next_monitor_ns <= now_ns and not entry.op]
@@ -788,7 +817,12 @@ class GroupLifecycle:
         entry.set_state(ResourcePhase.STARTING, now_ns)
         entry.record_before_start = entry.record
         entry.record = RecordStage.STARTING
-        return self._run(entry, Operation.START, entry.resource.policy.start_ns, op, not_after_ns)
+        timeout_ns = entry.resource.policy.start_ns
+        if entry.long_start_since_ns:  # it is resumed, and may only need a status to show that it has succeeded
+            timeout_ns = max(entry.long_start_since_ns + timeout_ns - now_ns, entry.resource.policy.status_ns)
+        elif entry.resource.allows_long_start(self.exclusive):
+            entry.long_start_since_ns = now_ns
+        return self._run(entry, Operation.START, timeout_ns, op, not_after_ns)
 
     def _list_recovery_stops(self) -> list[ResourceState]:
         """Return the resources that must stop before the group can be completed, in start order.
@@ -823,8 +857,6 @@ class GroupLifecycle:
         return [self._stop(entry, now_ns, next_op)]
 
     def _next_obsolete_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        if self.busy:
-            return []
         return self._stop_next_batch([entry for entry in self.resources if entry.is_obsolete], now_ns, next_op)
 
     def _needs_status_before_stop(self, entry: ResourceState) -> bool:
@@ -852,11 +884,15 @@ class GroupLifecycle:
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
     def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        if self.busy or not (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
+        if not (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
             return []
         return self._stop_next_batch(self.resources, now_ns, next_op)
 
     def _stop_next_batch(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
+        """Stop the last of `entries` that may be running, once no operation but a long start of theirs is pending."""
+        for entry in self.resources:
+            if entry.is_busy and not (entry.is_interruptible(now_ns) and entry in entries):
+                return []
         batch = _next_batch(reversed(entries), lambda entry: entry.state is ResourcePhase.STOPPED)
         due = [entry for entry in batch if now_ns >= entry.retry_ns]
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
@@ -1014,7 +1050,7 @@ class GroupLifecycle:
 
     def _count_check_failure(self, now_ns: int, entry: ResourceState) -> None:
         """Treat a failing check as a failed monitor. While the group is starting, that waits until it runs."""
-        if entry.check_passing is False and self.phase is GroupPhase.RUNNING:
+        if entry.check_passing is False and self.phase is GroupPhase.RUNNING and not entry.long_start_since_ns:
             entry.detail = entry.check_output
             self._fail_resource(now_ns, entry)
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import MS, SECOND, OnFail, Resource
+from hbcore.model.config import MIN_START_NS, MS, SECOND, OnFail, Resource
 from hbcore.model.effects import RecordStage
 from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
 
@@ -56,7 +56,7 @@ class MonitorFinding(StrEnum):
     UNKNOWN = "status-unknown"  # there was no result
     UNUSABLE = "status-unusable"
     FAILED = "resource-failed"
-    NEVER_RAN = "start-failed"  # the start succeeded, but the service did not run within the settle time
+    NEVER_RAN = "start-failed"  # the start succeeded, but the service did not come up, or exited first
     NOT_STOPPED = "status-not-stopped"  # it should be stopped here, and is neither that nor certainly running
     STRAY = "stray-copy"  # it should be stopped here, and is running
 
@@ -74,7 +74,8 @@ class ResourceState(Struct):
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
     has_said_running: bool = False
     has_said_stopped: bool = False
-    presumed_running: bool = False  # a probe said "running" in a way that a script without a status would too
+    # A probe said "running" in a way that a script without a status would too, or an earlier daemon was starting it.
+    presumed_running: bool = False
     is_dead: bool = False  # the status said "stopped" before any attempt to stop it, and no attempt has timed out
     is_stop_unverified: bool = False  # the status has not said "stopped" since the last stop
     is_stop_confirmed: bool = False  # an operator has confirmed that it is stopped, and the probe is pending
@@ -95,6 +96,7 @@ class ResourceState(Struct):
     retry_ns: int = 0  # earliest time to retry a stop or an inconclusive probe
     detail: str = ""  # the last non-empty detail text of an operation
     since_ns: int = 0  # when `state` last changed
+    long_start_since_ns: int = 0  # when a long start began that is still running, or awaits its first passed check
     check_passing: bool | None = None  # the result of its health check since it started; None if there is none
     check_output: str = ""
     needs_restore: bool = False  # it is a route, and an address before it has been removed since its start began
@@ -110,6 +112,8 @@ class ResourceState(Struct):
         self.finding = None
         self.is_settling = self.has_timed_out = self.is_stop_confirmed = self.needs_restore = False
         self.next_monitor_ns = self.agent_missing_since_ns = 0
+        if state not in (ResourcePhase.STARTING, ResourcePhase.STARTED):
+            self.long_start_since_ns = 0
 
     def redefine(self, resource: Resource, now_ns: int) -> None:
         """Apply a new name, policy, check or secret file."""
@@ -148,6 +152,26 @@ class ResourceState(Struct):
         self.record = RecordStage.STARTED
         self.needs_restore = True
 
+    def resume_long_start(self, now_ns: int) -> None:
+        """Take over the start that an earlier daemon left running. A probe would take it for a failure."""
+        self.set_state(ResourcePhase.STARTED, now_ns)
+        self.presumed_running = True
+
+    def is_interruptible(self, now_ns: int) -> bool:
+        """True if a stop need not wait for the start operation in progress."""
+        return self.state is ResourcePhase.STARTING and 0 < self.long_start_since_ns <= now_ns - MIN_START_NS
+
+    @property
+    def awaits_check(self) -> bool:
+        """True if a long start lasts until the resource's health check passes."""
+        has_check = self.resource.check is not None and self.resource.policy.on_fail is not OnFail.IGNORE
+        return self.long_start_since_ns > 0 and has_check and not self.check_passing
+
+    @property
+    def is_start_unconfirmed(self) -> bool:
+        """True if the status or the health check has yet to show that the start has succeeded."""
+        return self.is_settling or self.long_start_since_ns > 0
+
     @property
     def is_being_restored(self) -> bool:
         """True from the loss of an address until the repeated start of this route has ended."""
@@ -160,9 +184,14 @@ class ResourceState(Struct):
         return self.state is ResourcePhase.STARTED and not self.presumed_running and not self.needs_restore
 
     @property
+    def is_busy(self) -> bool:
+        """True if an operation is in progress. A monitor does not count, because a start or stop cancels it."""
+        return self.op > 0 and self.operation is not Operation.MONITOR
+
+    @property
     def may_run(self) -> bool:
         """True if the resource has a record, or an operation in progress that may give it one."""
-        return self.record is not None or (self.op > 0 and self.operation is not Operation.MONITOR)
+        return self.record is not None or self.is_busy
 
     @property
     def has_run(self) -> bool:
@@ -333,7 +362,7 @@ class ResourceState(Struct):
             return MonitorFinding.UNKNOWN
         if outcome in UNUSABLE_OUTCOMES:
             return MonitorFinding.UNUSABLE
-        if was_settling and policy.on_fail is not OnFail.IGNORE:
+        if self.awaits_check or (was_settling and policy.on_fail is not OnFail.IGNORE):
             return MonitorFinding.NEVER_RAN
         return MonitorFinding.FAILED
 

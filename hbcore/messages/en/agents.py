@@ -66,6 +66,7 @@ MESSAGES: dict[str, str] = {
     "script-killed-silent": "{path} {operation} was killed, so the state is unknown. No output",
     "script-hung-silent": "{path} {operation} could not be killed: process {pids} hangs in the kernel, so the state "
     "is unknown",
+    "start-interrupted": "the start of {resource} was interrupted by a stop or by its timeout",
     "script-killed": "{path} {operation} was killed, so the state is unknown. Output: {output}",
     "script-hung": "{path} {operation} could not be killed: process {pids} hangs in the kernel, so the state is "
     "unknown. Output: {output}",

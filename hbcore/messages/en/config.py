@@ -490,8 +490,6 @@ YAML = {
     "prefer-first-node": "the position of {node} in this list is ignored, because the preferred node in haresources "
     "always comes first: list it first, or omit it",
     "policy-unknown-resource": "group {group} has no resource {resource}; did you mean {closest}?",
-    "unit-start-timeout": "the start timeout of {unit} is {seconds} s in systemd, but only {timeout} s in hbcored: "
-    "run `hbctl resource set {resource} --group {group} --start-timeout {seconds}`",
     "disabled-first": "{resource} is the first resource of {group}, so it cannot be disabled: stop the group instead",
     "policy-on-vip": "{resource} is a virtual IP, which needs no monitor or timeout settings because the kernel "
     "reports changes immediately: remove the line",

@@ -309,6 +309,9 @@ MESSAGES: dict[str, str] = {
     "{detail}",
     "alarm-stray-copy": "{group}: a stray copy of {resources} was found on {node}. Find out what started it, check the "
     "data, then run `hbctl group cleanup {group}`",
+    "alarm-start-slow": "{resource} has been starting on {node} for over a minute, and may take up to {seconds} s. "
+    "Its log shows whether it is recovering from a crash, and `hbctl group show {group}` whether a check fails. To "
+    "interrupt the start, run `hbctl group stop {group}`",
     "alarm-group-overdue": "{group} has not been running on any node for longer than its operations may take. Run "
     "`hbctl events` for the cause",
     "target-unhealthy": "{group} would move to {node}, where its health checks do not pass",

@@ -47,6 +47,7 @@ MESSAGES: dict[str, str] = {
     "incident-replication": "DRBD replication of {group} is degraded",
     "incident-instances": "{group} runs too few instances",
     "incident-flapping": "{group} is flapping, so failback is suspended",
+    "incident-slow-start": "{resource} is slow to start on {node}",
     "incident-slow-stop": "{group} took too long to stop on {node}",
     "incident-unmonitored": "a resource of {group} is not monitored",
     "incident-hook-failed": "a hook of {group} failed on {node}",

@@ -17,7 +17,7 @@ from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import EDITED_HERE, SCRIPT_MISSING
 from hbcore.model.commands import Command
-from hbcore.model.config import MS, NEVER, SECOND, GroupDef
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
     FenceNode,
@@ -71,6 +71,7 @@ STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
+MAX_START_HANG_NS = DEFAULT_RESOURCE_POLICY.start_ns  # a drill is shorter than the timeout of a long start
 MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
     "start": OperationOutcome.FAILED,
     "stop": OperationOutcome.UNKNOWN,
@@ -395,16 +396,21 @@ class SimDaemon:
         """Run a script's operation. It hangs for as long as the service's DRBD volume does."""
         machine = self.machine
         kernel = self.machine.kernel
+        if waited_ns and run.is_long_start and not self._is_awaited(run):
+            return  # a stop has interrupted it
         key = (run.group, run.resource.name)
         agent = machine.agents.get(key) or AgentBehavior()
         key = machine.world.shared_services.get(run.resource.name, key)
         is_stop = run.operation == "stop"
+        if is_stop:
+            kernel.long_starts.pop(key, None)
         if is_stop and agent.closes_first and key in kernel.services:
             kernel.closed_services.add(key)
         if agent.is_missing:
             self._schedule_result(STATUS_CHECK_NS, run, MISSING_AGENT_OUTCOMES[run.operation])
         elif run.operation in agent.hanging:
-            self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
+            timeout_ns = min(run.timeout_ns, MAX_START_HANG_NS) if run.is_long_start else run.timeout_ns
+            self._schedule_result(timeout_ns, run, OperationOutcome.UNKNOWN)
         elif agent.lacks_software:
             outcome = OperationOutcome.STOPPED if run.operation == "status" else OperationOutcome.FAILED
             refusal = OperationFinished(run.op, outcome, is_hard_error=True)
@@ -423,14 +429,20 @@ class SimDaemon:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.LATE)
         else:
             duration_ns = agent.start_ns if run.operation == "start" else agent.stop_ns
-            machine.schedule_in_kernel(
-                duration_ns, partial(machine.finish_script, run.operation == "start", key, machine.daemon_starts)
-            )
+            if run.is_long_start:
+                duration_ns = machine.begin_long_start(key, duration_ns)
+            else:
+                finish = partial(machine.finish_script, run.operation == "start", key, machine.daemon_starts)
+                machine.schedule_in_kernel(duration_ns, finish)
             self._schedule_result(duration_ns + MS, run, OperationOutcome.OK, duration_ns)
             if is_stop:
                 agent.has_stale_pid_file = False
             elif agent.lifetime_ns:
                 machine.schedule_in_kernel(duration_ns + agent.lifetime_ns, partial(kernel.services.discard, key))
+
+    def _is_awaited(self, run: RunOperation) -> bool:
+        groups = self.engine.state.groups.values()
+        return any(entry.op == run.op for group in groups for entry in group.lifecycle.resources)
 
     def _read_status(self, agent: AgentBehavior, key: tuple[str, str]) -> OperationOutcome:
         kernel = self.machine.kernel

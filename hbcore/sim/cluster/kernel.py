@@ -25,6 +25,7 @@ class SimKernel(Struct):
         tokens: By group, when its renewal token expires.
         services: The running resources other than addresses.
         closed_services: Those that refuse requests, because a stop has been attempted.
+        long_starts: By service, when its long start ends, in the time of the world.
         records: The records in the runtime directory, by group.
         stored: The state on disk.
     """
@@ -37,6 +38,7 @@ class SimKernel(Struct):
     tokens: dict[str, int] = field(default_factory=dict)
     services: set[tuple[str, str]] = field(default_factory=set)  # (group, resource)
     closed_services: set[tuple[str, str]] = field(default_factory=set)
+    long_starts: dict[tuple[str, str], int] = field(default_factory=dict)
     records: dict[str, GroupRecord] = field(default_factory=dict)
     stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
@@ -48,6 +50,7 @@ class SimKernel(Struct):
         for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services, self.records):
             collection.clear()
         self.closed_services.clear()
+        self.long_starts.clear()
 
     def write_record(self, record: GroupRecord) -> None:
         if record.resources:

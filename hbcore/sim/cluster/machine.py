@@ -218,8 +218,10 @@ class SimMachine:
         engine = self.engine
         if pulse is None or engine is None or not self.awake or self.daemon_hung or self.pulse_suspended:
             return "no-daemon"
-        if any(group.lifecycle.busy or group.hooks.op for group in engine.state.groups.values()):
-            return "busy"
+        for group in engine.state.groups.values():
+            awaited = (entry for entry in group.lifecycle.resources if not entry.is_interruptible(self.now))
+            if group.hooks.op or any(entry.is_busy for entry in awaited):
+                return "busy"
         pulse.core.announce_timers(compute_lease_timing(config.timing).takeover_timers, self.now)
         if (unaware := pulse.core.find_unaware_peers(self.now)) is None:
             return "busy"
@@ -520,6 +522,18 @@ class SimMachine:
             self.world.checker.check_single_owner(self, key[0])
         else:
             self.kernel.services.discard(key)
+
+    def begin_long_start(self, key: tuple[str, str], duration_ns: int) -> int:
+        """Begin a start that outlives the daemon, or join the one in progress. Return the time until it ends."""
+        end_ns = self.kernel.long_starts.setdefault(key, self.world.now + duration_ns)
+        remaining_ns = max(0, end_ns - self.world.now)
+        self.schedule_in_kernel(remaining_ns, partial(self._finish_long_start, key, end_ns))
+        return remaining_ns
+
+    def _finish_long_start(self, key: tuple[str, str], end_ns: int) -> None:
+        if self.kernel.long_starts.get(key) == end_ns:
+            del self.kernel.long_starts[key]
+            self.finish_script(True, key, self.daemon_starts)
 
     def kill_services(self) -> None:
         """Crash all services on this machine, without notifying the daemon. DRBD keeps its roles."""

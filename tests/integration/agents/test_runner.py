@@ -175,8 +175,8 @@ async def test_operations_are_serial_per_resource_and_parallel_across_resources(
     # Resources of different groups can have the same name.
     others = [replace(place.add_script("other", barrier), args=(str(n),)) for n in range(5)]
     results = await asyncio.gather(
-        place.runner.run(1, first, "start", TIMEOUT_NS),
-        place.runner.run(2, first, "stop", TIMEOUT_NS),
+        place.runner.run(1, first, "start", TIMEOUT_NS, is_exclusive=False),
+        place.runner.run(2, first, "stop", TIMEOUT_NS, is_exclusive=False),
         *(place.runner.run(10 + n, other, "start", TIMEOUT_NS) for n, other in enumerate(others)),
     )
     assert {result.outcome for result in results} == {OperationOutcome.OK}

@@ -297,6 +297,7 @@ FIELDS: dict[type, FieldSpec] = {
             "record_before_start": lambda: None,
             "finding": lambda: None,
             "verified_ns": int,
+            "long_start_since_ns": int,
             "agent_missing_since_ns": int,
             "lacks_software": bool,
             "has_said_running": bool,

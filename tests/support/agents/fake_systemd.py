@@ -89,6 +89,8 @@ class FakeSystemd:
             case "GetUnitProcesses":
                 processes = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
                 return Message.new_method_return(message, "a(sus)", [processes])
+            case "ListJobs":
+                return Message.new_method_return(message, "a(usssoo)", [[]])
             case "Reload" if self.refuses_reload:
                 return Message.new_error(message, f"{SYSTEMD_NAME}.DiskFull", "Refusing to reload")
             case "Reload":

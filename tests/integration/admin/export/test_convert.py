@@ -110,7 +110,7 @@ def test_resources_keep_their_agents_parameters_names_and_policies(tmp_path: Pat
     }
     assert policies.read_policy(members["db"]) == {
         "monitor_interval": "2500ms",
-        "start_timeout": "60s",
+        "start_timeout": "900s",
         "stop_timeout": "120s",
         "monitor_timeout": "20s",
         "on_fail": "move",

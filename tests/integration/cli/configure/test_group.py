@@ -81,7 +81,7 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
     )
     assert read_files(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
         "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {monitor_timeout: 40}\n"
-        "      mysql: {start_timeout: 120, stop_timeout: 120, monitor_timeout: 30}\n    failback: manual\n"
+        "      mysql: {stop_timeout: 120, monitor_timeout: 30}\n    failback: manual\n"
     )
     assert not has_errors(run_preflight(place).problems)
     edits = (
@@ -95,10 +95,10 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
     )
     hbctl_ok(place, "group", "edit", "shop", *edits, "--prefer", "node1", "--exclusive", "true")
     assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in read_files(place)["haresources"]
-    assert "{start_timeout: 120, stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"]
+    assert "{stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"]
     hbctl_ok(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
     assert f"192.168.100.111 \\\n      {SHOP[2]}" in read_files(place)["haresources"]
-    assert "{start_timeout: 120, stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"], (
+    assert "{stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"], (
         "reordering a resource keeps its settings"
     )
     hbctl_ok(place, "group", "delete", "192.168.100.110")

@@ -28,6 +28,12 @@ def test_policy_applies_to_its_resource_and_others_keep_defaults() -> None:
     assert mysql == DEFAULT_RESOURCE_POLICY
 
 
+def test_only_services_of_exclusive_groups_get_the_long_start_timeout() -> None:
+    yaml = "groups:\n  10.0.0.1:\n    resources: {mysql: {stop_timeout: 5}, app: {start_timeout: 60}}\n"
+    policies = parse_policies(yaml, "node1 10.0.0.1 LVM::vg Filesystem::/dev/vg/db::/srv::ext4 mysql httpd app\n")
+    assert [policy.start_ns // SECOND for policy in policies] == [60, 60, 900, 900, 60]
+
+
 def test_settle_time_and_declarations_are_parsed() -> None:
     httpd, _ = parse_policies(yaml_with_policy("{settle: 45, has_status: no, per_node: true}"))
     assert httpd == ResourcePolicy(settle_ns=45 * SECOND, has_status=False, per_node=True)
