@@ -39,6 +39,7 @@ from hbcore.engine.policy import (
     fencing,
     health,
     influence,
+    interruption,
     maintenance,
     majority,
     two_node,
@@ -67,6 +68,7 @@ def select_policy(state: EngineState) -> OwnershipPolicy:
 def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
     _unpin_from_removed_node(state, group, now_ns)
+    interruption.observe(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
     if group.primaries and dependents.must_stop(state, group):
         _stop_before_primary(state, group, now_ns)

@@ -178,6 +178,9 @@ class Engine:
             unverified_replicas=stored.unverified_replicas,
         )
         self._restore_groups(stored, records, now_ns, resumed=resumed)
+        outages = {report.group for report in snapshot.report.groups if report.in_outage}
+        for group in self.state.groups.values():
+            group.in_outage |= group.wire_id in outages
         for name in config.pings:
             self.state.add_connectivity_check(name, now_ns)
         self.pending_commands: dict[int, postconditions.PendingCommand] = {}

@@ -181,6 +181,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         stays_up=group.stays_up,
         faulty=bool(group.fault_since_ns),
         reservation_unsaved=delayed_takeover.is_reservation_unsaved(state, group),
+        in_outage=group.in_outage,
     )
 
 

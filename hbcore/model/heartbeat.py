@@ -149,7 +149,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 36 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 35 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions, or NOT_APPLIED.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
@@ -172,6 +172,7 @@ class GroupReport(Struct, frozen=True):
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
         faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.
         reservation_unsaved: The sender has a "reserved" override for the group that is not on its disk yet.
+        in_outage: The group has not served since an unplanned loss. Peers use this for health only.
     """
 
     group: int
@@ -197,6 +198,7 @@ class GroupReport(Struct, frozen=True):
     stays_up: bool = False
     faulty: bool = False
     reservation_unsaved: bool = False
+    in_outage: bool = False
 
     @property
     def is_blocked(self) -> bool:

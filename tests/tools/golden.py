@@ -76,7 +76,7 @@ GROUPS = (  # every value of every enumeration, and every flag
         3, OwnershipState.HOLDS, 2**34, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True, True
     ),
     GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
-    GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED),
+    GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED, in_outage=True),
     GroupReport(6, OwnershipState.HOLDS, 16, 26, True, GroupRunState.BLOCKED),
     GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN, faulty=True, reservation_unsaved=True),
 )

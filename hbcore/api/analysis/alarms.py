@@ -22,7 +22,7 @@ Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "
 # Problem codes for a group that should be running but is not confirmed to be.
 GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"
-GROUP_PENDING = "health-group"  # starting, stopping or being probed
+GROUP_PENDING = "health-group"  # starting, stopping, moving or being probed; critical after an unplanned loss
 UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)
 # Problem codes for a group in maintenance, whose services an administrator may stop on purpose.
 GROUP_IN_MAINTENANCE = "health-group-maintenance"

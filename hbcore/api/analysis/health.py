@@ -99,17 +99,23 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield a problem for each group that is not confirmed to be in its target state. Fence devices are skipped."""
     absent = {node.name for node in status.nodes if node.state in ("offline", "unclean", "fencing")}
     for group in status.groups:
-        if group.kind == "fencing" or group.state == "started" or _is_being_applied(status, group):
+        if group.kind == "fencing" or group.state == "started":
+            continue
+        if _is_being_applied(status, group) and group.interruption != "unplanned":
             continue
         if may_run_elsewhere(status, group):
             text = coded("health-group-not-here", group=group.display_name)
             yield _make_problem("critical", GROUP_DOWN, group.name, text)
+        elif group.is_down and group.state == "stopped" and group.interruption == "planned":
+            yield _make_group_problem("warning", GROUP_PENDING, group)
         elif group.is_down:
             yield _make_group_problem("critical", GROUP_DOWN, group)
         elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state == "maintenance":
             yield _make_group_problem("warning", _choose_maintenance_code(status, group), group)
+        elif group.interruption == "unplanned":
+            yield _make_group_problem("critical", GROUP_PENDING, group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
 

@@ -434,6 +434,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
             checks.
         maintenance: With hbcored, "pending" until a requested maintenance has taken effect, then "on", and "ending"
             from `hbctl maintenance off` until the group is managed again. Otherwise "off".
+        interruption: With hbcored, "unplanned" from a failure of the group or the loss of its node until it has started
+            again, and "planned" while it starts or moves for another reason. Otherwise "".
     """
 
     name: str
@@ -459,6 +461,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     has_checks: bool = False
     health: dict[str, CheckState] = {}
     maintenance: Literal["off", "pending", "on", "ending"] = "off"
+    interruption: Literal["", "planned", "unplanned"] = ""
 
     @property
     def display_name(self) -> str:

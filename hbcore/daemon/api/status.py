@@ -62,7 +62,7 @@ from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, R
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.policy import eligibility, health, replication
+from hbcore.engine.policy import eligibility, health, interruption, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -341,6 +341,7 @@ def _build_group(
         failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
+        interruption="" if run_state == "started" else interruption.classify(state, group, now_ns),
     )
     return _apply_maintenance(status, state, group, holder, now_ns)
 
@@ -352,7 +353,7 @@ def _apply_maintenance(status: GroupStatus, state: EngineState, group: Group, ho
         return status
     code, args = describe_maintenance(state, group, now_ns)
     reasons = [make_message(code, **args), *explain_pending_change(state, group, now_ns)]
-    status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None)
+    status = replace(status, maintenance=stage, reasons=reasons, failover_blocker=None, interruption="")
     if group.frozen and stage != "pending":
         return replace(status, state="maintenance", node=holder or None)
     return status

@@ -75,6 +75,8 @@ class Group:
     settled: bool = False
     # The owner is lost, but this node may not take over yet (hbcore.engine.policy.delayed_takeover).
     takeover_delayed: bool = False
+    in_outage: bool = False  # it has not served since an unplanned loss (hbcore.engine.policy.interruption)
+    last_active_ns: int = 0  # when it was last seen active on any node, or waiting for a group that was moving
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
     fault_since_ns: int = 0  # since when `GroupReport.faulty` has applied; 0 if it does not
@@ -375,6 +377,7 @@ class Group:
         for replica in self.replicas:
             # A peer that is still connected may be reconfigured while hbcored is stopped here (safety.md 13).
             replica.peer_protected = stored.peer_protected and (resumed or stored.replicas_disconnected)
+        self.in_outage = stored.assigned and record is None and not resumed  # the machine went down as the owner
         if stored.frozen:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:

@@ -19,7 +19,8 @@ The other modules serve both modes:
 * `constraints` evaluates `runs_with`, `starts_after` and `never_with`.
 * `dependents` stops a group before the one that it runs with and starts after.
 * `influence` keeps a group off the nodes on which a group that runs with it cannot run.
-* `delayed_takeover` reserves a group for its lost owner.
+* `delayed_takeover` reserves a group for its owner.
+* `interruption` tells an outage from a planned move, for the status.
 * `maintenance` freezes a group, and adopts it again afterwards.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
 * `arp_trust` discards the probe replies that a network sends in place of a node that is off.

@@ -76,7 +76,8 @@ _EPOCH_SHIFT = 10
 # These are rarely set, so as the highest bits they do not lengthen the usual varint.
 _FAULTY = 1 << 47
 _RESERVATION_UNSAVED = 1 << 46
-_MAX_EPOCH = (_RESERVATION_UNSAVED - 1) >> _EPOCH_SHIFT
+_IN_OUTAGE = 1 << 45
+_MAX_EPOCH = (_IN_OUTAGE - 1) >> _EPOCH_SHIFT
 
 # The low bits of the number from `pack_config_version`.
 _HAS_PROPOSAL, _PROPOSAL_READY = 0x1, 0x2
@@ -159,7 +160,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
     flags |= _HOLDERS_SILENT * report.holders_silent | _FAULTY * report.faulty
-    flags |= _RESERVATION_UNSAVED * report.reservation_unsaved
+    flags |= _RESERVATION_UNSAVED * report.reservation_unsaved | _IN_OUTAGE * report.in_outage
     return clamp(report.epoch, _MAX_EPOCH) << _EPOCH_SHIFT | flags
 
 
@@ -261,6 +262,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         holders_silent=bool(packed_epoch & _HOLDERS_SILENT),
         faulty=bool(packed_epoch & _FAULTY),
         reservation_unsaved=bool(packed_epoch & _RESERVATION_UNSAVED),
+        in_outage=bool(packed_epoch & _IN_OUTAGE),
     )
 
 

@@ -21,6 +21,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
+from tests.support.cluster.ledger import SERVICE_SCRIPT
 from tests.support.cluster.queries import alarms, group_status, until, write_file
 from tests.support.cluster.remote_admin import CLIENT
 
@@ -51,6 +52,23 @@ def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
     time.sleep(LONGEST_TAKEOVER_S)
     assert (c.starts(), c.fence_count()) == (starts, fences)
     c.wait_serving(starts[-1])
+
+
+@every_topology
+def test_every_node_is_critical_while_the_database_starts_after_a_failover(topology: Topology) -> None:
+    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+        recovering = SERVICE_SCRIPT.replace("start)", "start)\n    until [ -e /var/log/recovered ]; do sleep 0.2; done")
+        write_file(c.directory("node2", "config") / "resource.d/db", recovering, 0o755)
+        start(c)
+        c.power_off("node1")
+        until(lambda: group_status(c, "node2")["state"] == "starting", 60)
+        until(
+            lambda: all(node["state"] == "online" for node in c.status("node2")["nodes"]), 60
+        )  # it was power-cycled
+        assert {c.hbctl(node, "health").code for node in c.nodes} == {2}
+        c.configure("node2", "recovered")
+        c.wait_serving("node2")
+        c.wait_healthy()
 
 
 def test_lone_owner_recovers_its_database_after_a_crash_of_pulse() -> None:

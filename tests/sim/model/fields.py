@@ -239,6 +239,8 @@ FIELDS: dict[type, FieldSpec] = {
             "needs_reset": bool,
             "idle_until_ns": int,
             "takeover_delayed": bool,
+            "in_outage": bool,
+            "last_active_ns": int,
         },
     ),
     Ownership: _field_spec(

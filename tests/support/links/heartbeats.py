@@ -61,7 +61,7 @@ def largest_heartbeat() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
-        2**36 - 1,
+        2**35 - 1,
         2**32 - 1,
         True,
         GroupRunState.UNKNOWN,
@@ -69,6 +69,7 @@ def largest_heartbeat() -> Heartbeat:
         Connectivity.SUSPENDED,
         faulty=True,
         reservation_unsaved=True,
+        in_outage=True,
     )
     interface = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
     n = 2**63 - 1

@@ -326,7 +326,7 @@ def test_ages_and_epochs_are_capped() -> None:
     decoded = receive(encode(replace(heartbeat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
     assert isinstance(decoded, Heartbeat)
     assert decoded.header.echoes[0].age_us == 65_504_000
-    assert decoded.report.groups[0].epoch == 2**36 - 1
+    assert decoded.report.groups[0].epoch == 2**35 - 1
 
 
 def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
@@ -387,7 +387,7 @@ def test_largest_heartbeat_omits_overrides() -> None:
 
 # -- round trips -------------------------------------------------------------------------------------------------------
 
-u16, u32, u36, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 36, 63))
+u16, u32, u35, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 35, 63))
 nonces = st.integers(1, 2**64 - 1)
 printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
@@ -411,7 +411,7 @@ group_reports = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
-    u36,
+    u35,
     u32,
     st.booleans(),
     st.sampled_from(GroupRunState),
@@ -429,6 +429,7 @@ group_reports = st.builds(
     holders_silent=st.booleans(),
     stays_up=st.booleans(),
     faulty=st.booleans(),
+    in_outage=st.booleans(),
     reservation_unsaved=st.booleans(),
 ).map(lambda report: replace(report, stays_up=report.stays_up and report.state is GroupRunState.STARTING))
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
