@@ -243,7 +243,8 @@ def explain_leader_checks(group: Group) -> list[Message]:
 
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     code = controller.select_policy(state).explain_not_running(state, group, now_ns)
-    if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
+    # No node is fenced for a group whose takeover has to wait.
+    if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS, "fencing", "grace-period"):
         return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
     return code
 

@@ -62,9 +62,7 @@ def test_every_node_is_critical_while_the_database_starts_after_a_failover(topol
         start(c)
         c.power_off("node1")
         until(lambda: group_status(c, "node2")["state"] == "starting", 60)
-        until(
-            lambda: all(node["state"] == "online" for node in c.status("node2")["nodes"]), 60
-        )  # it was power-cycled
+        until(lambda: all(node["state"] == "online" for node in c.status("node2")["nodes"]), 60)  # it was power-cycled
         assert {c.hbctl(node, "health").code for node in c.nodes} == {2}
         c.configure("node2", "recovered")
         c.wait_serving("node2")

@@ -18,7 +18,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import until
+from tests.support.cluster.queries import alarms, until
 
 BOOT_INTERVAL_S = 3  # enough for the first two nodes to hold an election
 
@@ -75,9 +75,8 @@ def test_database_of_a_missing_owner_waits_for_a_command(topology: Topology) -> 
         until(lambda: "peer-not-seen" in c.read_logs("ha-log", ["node1"]), 60)
         time.sleep(LONGEST_TAKEOVER_S)
         assert (c.starts(), c.fence_count()) == (["node1", "node2"], 0)
-        health = c.hbctl("node1", "health")
-        assert health.code == 2
-        assert f"hbctl group start {VIP}" in c.hbctl("node1", "status").out
+        assert c.hbctl("node1", "health").code == 2
+        assert "why-takeover-delayed" in alarms(c, "node1")
         result = c.hbctl("node3", "group", "start", VIP, "--yes")
         assert result.code == 0, result
         c.wait_serving("node1")
