@@ -525,6 +525,10 @@ class GroupDef(Struct, frozen=True):
         return [*args, *" ".join(commands).split()]
 
     @property
+    def has_disabled_service(self) -> bool:
+        return any(resource.is_service for resource in self.disabled)
+
+    @property
     def has_storage(self) -> bool:
         return any(resource.is_storage for resource in self.resources)
 

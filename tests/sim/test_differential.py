@@ -89,6 +89,7 @@ DEPENDENTS = {
         events=(change("fs", Result.ERR_GENERIC), Event(EventKind.SET_PARAMETER, resource="fs")),
     ),
     "dependent-causes-fencing": Case(dependent=("db",), faults=(fail_stop(),), events=(STANDBY,)),
+    "dependent-alone-causes-fencing": Case(dependent=("db",), faults=(fail_stop(),), events=(NEW_PARAMETER,)),
     "dependent-blocks": Case(dependent=("db",), fencing=False, faults=(fail_stop(),), events=(STANDBY,)),
 }
 CASES = REGRESSIONS | EDITS | DEPENDENTS | {f"seed-{seed}": draw_case(seed) for seed in range(SAMPLE_SIZE)}

@@ -413,18 +413,19 @@ class Changeset(Struct, frozen=True):
             self.rollout.await_started(name, report_progress, move)
 
     def _list_disturbed_groups(self, rollout: Rollout) -> dict[str, PlannedEffect | None]:
-        """Return the new groups, and the running ones that change or move, each with its move, if any.
+        """Return the groups that start, and the running ones that change or move, each with its move, if any.
 
         A failback that has a delay is not included, as it may be minutes away.
         """
         before = {group.name: group for group in parse_draft(self.before).groups}
         running = {name for name, group in rollout.groups.items() if group.state in ("started", "starting")}
         moves = {effect.subject: effect for effect in self.effects if effect.kind == "move" and not effect.group}
+        starts = {effect.subject for effect in self.effects if effect.kind == "start" and not effect.group}
         disturbed: dict[str, PlannedEffect | None] = {}
         # A dependent that restarts may not even have stopped until its primary has applied the change.
         for group in sort_primaries_first(parse_draft(self.after).groups):
             old = before.get(group.name)
-            if old is None:
+            if old is None or group.name in starts:
                 disturbed[group.name] = None
             elif group.name in moves and not group.failback_delay_ns:
                 disturbed[group.name] = moves[group.name]

@@ -55,7 +55,10 @@ class _PlacementTranslator:
         group_id = self._conversion.group_ids[group.name]
         self._ban_from_witnesses(group_id)
         for other in dict.fromkeys((*group.runs_with, *group.starts_after)):
-            self._add_order(group_id, self._get_anchor(other), symmetrical=other == group.ordered_primary)
+            is_ordered = other == group.ordered_primary
+            stays_stopped = is_ordered and self._groups[other].has_disabled_service
+            first = self._get_last_member(other) if stays_stopped else self._get_anchor(other)
+            self._add_order(group_id, first, symmetrical=is_ordered)
         if group.runs_with:
             # Pacemaker would let this group's scores move the other one, so it gets no scores of its own.
             for other in group.runs_with:
@@ -112,6 +115,11 @@ class _PlacementTranslator:
         """Return the primitives of the group's enabled resources."""
         members = self._conversion.members
         return [members[key] for resource in group.resources if (key := (group.name, resource.name)) in members]
+
+    def _get_last_member(self, name: str) -> str:
+        """Return the ID of the last resource of a group that has disabled ones."""
+        member = self._conversion.members.get((name, self._groups[name].disabled[-1].name))
+        return self._conversion.group_ids[name] if member is None else member.get("id", "")
 
     def _get_anchor(self, name: str) -> str:
         """Return the ID by which others depend on a group. One with a disabled member never counts as started."""

@@ -199,6 +199,9 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         return pending
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
     pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
+    for primary in dependents.list_primaries(state, group):
+        if primary.configured.has_disabled_service and state.is_enabled(group.name):
+            return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
     if not group.is_owner:
         return [*explain(_list_standby_codes(state, group, location, now_ns)), *pending, *pin]
     reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]

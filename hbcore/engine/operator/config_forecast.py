@@ -76,6 +76,8 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         if name not in current and future.is_enabled(name):
             steps.append(_forecast_start(group, target))
         elif not source:
+            if group.definition.ordered_primary and target and not before.get(name):
+                steps.append(_forecast_start(group, target))
             continue
         elif target == before[name]:  # a move that is due in any case is no effect of the change
             target = source

@@ -129,6 +129,8 @@ def assign_nodes(groups: Sequence[GroupDef], options: Mapping[str, NodeOptions])
     `groups` are in the order of haresources, and include every group that their constraints name.
     """
     stranded: set[str] = set()  # the groups that cannot start anywhere, because of a colocation or an order
+    incomplete = {group.name for group in groups if group.has_disabled_service}
+    options = {**options, **{group.name: NodeOptions() for group in groups if group.ordered_primary in incomplete}}
     while True:
         targets = _assign_primaries(groups, options, stranded)
         for group in sort_primaries_first(groups):

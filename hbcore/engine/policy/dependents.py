@@ -60,8 +60,11 @@ def include_related(state: EngineState, groups: list[Group]) -> list[Group]:
 
 
 def must_stop(state: EngineState, group: Group) -> bool:
-    """True if one of the group's primaries is stopped on this node, or is about to stop or start a service."""
-    return any(primary.lifecycle.is_changing_services or _is_down(primary) for primary in _list_needed(state, group))
+    """True if a primary is stopped on this node, has a disabled service, or is about to stop or start a service."""
+    return any(
+        primary.lifecycle.is_changing_services or _is_down(primary) or primary.configured.has_disabled_service
+        for primary in _list_needed(state, group)
+    )
 
 
 def find_stop_reason(state: EngineState, group: Group) -> str:
@@ -77,7 +80,7 @@ def may_start(state: EngineState, group: Group) -> bool:
     """True if the services of all the group's primaries are known to run on this node, and are to keep running."""
     if not group.primaries:
         return True
-    return not must_stop(state, group) and all(other.lifecycle.has_all_services for other in _list_needed(state, group))
+    return not must_stop(state, group) and all(map(_has_configured_services, _list_needed(state, group)))
 
 
 def holds_exclusive_storage(state: EngineState, group: Group) -> bool:
@@ -90,6 +93,12 @@ def holds_exclusive_storage(state: EngineState, group: Group) -> bool:
 
 def _list_needed(state: EngineState, group: Group) -> list[Group]:
     return [primary for primary in list_primaries(state, group) if not (primary.is_removed and _is_down(primary))]
+
+
+def _has_configured_services(group: Group) -> bool:
+    return group.lifecycle.has_all_services and (
+        group.is_current or group.configured.services <= group.definition.services
+    )
 
 
 def _is_down(group: Group) -> bool:

@@ -162,7 +162,9 @@ def _constraint_blockers(state: EngineState, node: str, group: Group, now_ns: in
     A running group does not move because of a group in maintenance, whose recorded owner may be out of date.
     """
     blockers = constraints.find_blockers(group.definition, node, lambda name: state.running_node(name, now_ns))
-    if node == state.node_name and group.definition.ordered_primary and not dependents.may_start(state, group):
+    primary = group.definition.ordered_primary
+    is_beside_primary = bool(primary) and node == state.node_name == state.running_node(primary, now_ns)
+    if is_beside_primary and not dependents.may_start(state, group):
         blockers = chain(blockers, [Blocker.AFTER])
     if (
         node == state.node_name

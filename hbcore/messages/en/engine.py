@@ -211,6 +211,7 @@ MESSAGES: dict[str, str] = {
     "if that node is down",
     "why-waits-for-group": "waiting for {starts_after} to start",
     "why-primary-stops": "the group that it depends on is stopping, restarting or stopped",
+    "why-primary-disabled": "depends on {other}, which has a disabled resource",
     "why-awaits-dependents": "waiting for {dependents} to stop",
     "why-follows-group": "colocated with {runs_with}",
     "why-dependent-cannot-run": "avoids a node on which a colocated group ({dependents}) has failed or cannot run. "

@@ -290,6 +290,11 @@ def test_ordered_dependent_stops_before_its_primary(tmp_path: Path) -> None:
     assert [group for group, _ in groupby(stopped)] == [B, A]
 
 
+def test_ordered_dependent_does_not_run_without_a_disabled_service(tmp_path: Path) -> None:
+    groups = f"{A}: {{resources: {{named: {{disabled: true}}}}}}, {B}: {{runs_with: {A}, starts_after: {A}}}"
+    assert Scheduler(export(write_cluster(tmp_path, SAME_NODE, fenced(2, groups))), tmp_path).placement == {A: "node1"}
+
+
 def test_group_leaves_a_disconnected_node_unless_all_are(tmp_path: Path) -> None:
     config_dir = write_cluster(tmp_path, f"node1 {A}/24 httpd named", ha_cf="auto_failback off")
     scheduler = Scheduler(export(config_dir), tmp_path)

@@ -90,8 +90,9 @@ class Chain:
     def edit(self, *groups: GroupDef) -> set[tuple[str, str]]:
         """Load the groups on all nodes. Return the kind and subject of the forecast steps for whole groups."""
         steps = forecast_change(get_engine(self.standby).state, ProposedGroups(groups, True), self.standby.now)
+        version = ConfigVersion(get_engine(self.standby).state.config.version.number + 1)
         for machine in self.world.machines:
-            machine.load_config(replace(self.config, groups=groups, version=ConfigVersion(2)))
+            machine.load_config(replace(self.config, groups=groups, version=version))
         return {(step.kind, step.subject) for step in steps if not step.group}
 
     def list_frozen(self) -> list[str]:
@@ -177,6 +178,16 @@ def test_deleted_groups_keep_their_order(sim: Chain) -> None:
     changes = sim.run(30)
     assert [change for change in changes if change in STOPS] == STOPS
     assert changes[-1] == "+app@node1"
+
+
+@pytest.mark.system
+def test_dependents_stay_stopped_while_the_storage_is_disabled(sim: Chain) -> None:
+    disk, db, app = sim.config.groups
+    disabled = replace(disk, resources=disk.resources[:1], disabled=disk.resources[1:])
+    assert sim.edit(disabled, db, app) == {("stop", DB), ("stop", APP)}
+    assert sim.run() == STOPS
+    assert sim.edit(disk, db, app) == {("start", DB), ("start", APP)}
+    assert sim.run() == starts("node1")
 
 
 def test_failed_stop_keeps_the_storage_until_the_dependent_is_cleaned_up(sim: Chain) -> None:
