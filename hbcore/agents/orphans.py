@@ -1,7 +1,8 @@
 """Track script processes that outlive their operation: orphans of a dead daemon, and processes that survive SIGKILL.
 
-Each running script is recorded in a small file in the runtime directory, so that the next daemon can kill it. After
-`kill_all`, only the survivors that it reports are still running. A service with its own session is never touched.
+Each running script is recorded in a small file in the runtime directory, so that the next daemon can kill it, or wait
+for it if it is a long start. After `kill_all`, only the survivors that it reports are still running. A service with its
+own session is never touched.
 
 `HungOperation` watches processes in uninterruptible sleep (proc(5), state D) through pidfds. Until they have all
 exited, the outcome of their operation is unknown.

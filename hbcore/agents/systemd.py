@@ -109,6 +109,8 @@ class SystemdDriver:
             return
         with contextlib.suppress(DBusError, OSError, EOFError):
             async with asyncio.timeout(timeout_s):
+                if await self._read_property(unit, "LoadState") != "loaded":  # an init script need not have a unit
+                    return
                 if await self._read_property(unit, "TimeoutStartUSec", "Service") >= timeout_s * 1e6:
                     return
                 path = self._drop_in_dir / f"{unit}.d" / TIMEOUT_DROP_IN_NAME

@@ -159,7 +159,7 @@ class HandoverCoordinator:
 
         Args:
             request: The request of the new hbcored.
-            active_operations: Returns the number of starts and stops in progress.
+            active_operations: Returns the number of operations in progress that the next daemon could not resume.
             refusal: The reason to refuse that `take_due` returned, if any.
 
         Returns:

@@ -38,7 +38,7 @@ install -D -m 644 /dev/stdin /run/systemd/system/hbcored.service.d/delay.conf <<
 [Service]
 ExecStop=
 ExecStop=sh -c 'touch /run/stopping; until test -e /run/stopped && systemctl -q is-active apache2; do sleep 1; done'
-$(grep ^ExecStop= /usr/lib/systemd/system/hbcored.service)
+$(grep ^ExecStop= "$(systemctl show -P FragmentPath hbcored)")
 EOF
 install -D -m 644 /dev/stdin /run/systemd/system/apache2.service.d/delay.conf <<EOF
 [Service]
@@ -79,6 +79,7 @@ def begin_recovery(server: Container) -> str:
     return until(lambda: server.run("cat /var/attempts").strip(), TIMEOUT_S, 1)
 
 
+@pytest.mark.slow
 def test_recovery_ends_with_a_stop_but_outlasts_the_unit_timeout_and_a_restart(servers: list[Container]) -> None:
     node1, _ = servers
     node1.run(f"hbctl group add {VIP} systemd:db --name main --prefer node1 --yes && hbctl group stop main --yes")
@@ -96,7 +97,8 @@ def test_recovery_ends_with_a_stop_but_outlasts_the_unit_timeout_and_a_restart(s
     assert node1.run("systemctl show -P MainPID db").strip() == database
 
 
-@pytest.mark.parametrize("exclusive", ["false", "true"])
+@pytest.mark.system
+@pytest.mark.parametrize("exclusive", ["false", pytest.param("true", marks=pytest.mark.slow)])
 def test_restart_of_a_unit_together_with_hbcored_does_not_deadlock(servers: list[Container], exclusive: str) -> None:
     """Needrestart runs this command after the upgrade of a library."""
     node1, _ = servers

@@ -103,7 +103,7 @@ def test_long_start_survives_restarts_and_raises_an_alarm_after_a_minute(stage: 
 
 @both_modes
 @both_stages
-@pytest.mark.parametrize("is_resumed", [False, True])
+@pytest.mark.parametrize("is_resumed", [False, pytest.param(True, marks=pytest.mark.system)])
 @pytest.mark.parametrize(("verb", "hosts"), [("group-stop", []), ("standby", ["node2"]), ("shutdown", ["node2"])])
 def test_operator_interrupts_a_long_start(
     stage: str, nodes: int, is_resumed: bool, verb: str, hosts: list[str]
