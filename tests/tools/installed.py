@@ -70,6 +70,14 @@ while not select.select([sys.stdin], [], [], 0.01)[0]:
     pages, longest, last = pages + 1, max(longest, now - last), now
 print(json.dumps({"pages": pages, "lost": lost, "longest_ms": round(longest * 1000)}))
 """
+# Like an instance of postgresql.service, the database is pulled in at boot even while it is disabled.
+DATABASE_UNITS = r"""set -e
+cd /etc/systemd/system
+printf '[Mount]\nWhat=tmpfs\nType=tmpfs\nWhere=/srv\n' >srv.mount
+printf '[Service]\nExecStart=sleep infinity\n' >db.service
+printf '[Unit]\nWants=db.service\n[Install]\nWantedBy=multi-user.target\n' >wrapper.target
+systemctl enable wrapper.target
+"""
 
 
 class PackageManager(NamedTuple):
@@ -144,7 +152,7 @@ PACKAGE_MANAGERS = {
         f"{DNF} install {{}}",
         f"{DNF} upgrade {{}}",
         SWAP_PYTHON,
-        f"{DNF} remove hbtui",
+        f"{DNF.replace(' -q', '')} remove hbtui",  # -q hides what the package prints
         "/var/lib/hbcore haclient haviewer",
     ),
 }
@@ -237,7 +245,9 @@ def check_package(kind: str) -> None:
         for system in pair:
             system.run(f"cd /root && {manager.prepare.strip()}", internet=True)
         check_install(pair, network, manager.install, package, report)
+        add_database(pair)
         check_upgrade(pair, network, manager, upgrade, report)
+        assert [system.execute("systemctl restart db").returncode for system in pair] == [0, 1], "wrong permits"
         check_removal(pair, network, manager, report)
 
 
@@ -296,6 +306,13 @@ def check_install(pair: Sequence[Container], network: Network, command: str, pac
     report("the page is served again after a reboot of both nodes")
 
 
+def add_database(pair: Sequence[Container]) -> None:
+    """Add an exclusive group, whose units get gates."""
+    for system in pair:
+        system.run(DATABASE_UNITS)
+    pair[0].run("hbctl group add systemd:srv.mount systemd:db --name db --prefer node1 --yes")
+
+
 def check_upgrade(
     pair: Sequence[Container], network: Network, manager: PackageManager, package: Path, report: Reporter
 ) -> None:
@@ -343,7 +360,7 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
     """Remove the package from the active node, and check the failover and the files that remain."""
     stats: dict[str, int] = {}
     with http_client(network, stats):
-        pair[0].run(manager.remove)
+        output = pair[0].run(f"{manager.remove} 2>&1")
         wait_until(network.fetch_page, "the failover to the other node")
     package_paths = "/usr/lib/hbtui /var/lib/hbcore /etc/logrotate.d/hbtui /usr/lib/systemd/system/hbcored.service"
     leftovers = pair[0].run(f"ls -d {package_paths}; getent group haclient haviewer | cut -d: -f1", check=False).split()
@@ -353,6 +370,13 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
         f"leftovers: {' '.join(leftovers) or 'none'}; configuration kept: {' '.join(config_files)}"
     )
     assert " ".join(leftovers) == manager.leftovers and "haresources" in config_files
+    print(output)
+    assert "apache2.service" in output and "db.service" in output
+    pair[0].shut_down()
+    pair[0].boot()
+    assert pair[0].run("systemctl is-active db", check=False) == "inactive\n"
+    pair[0].run("systemctl start srv.mount && systemctl start db")
+    report("after the removal and a reboot, the database starts only with its file system")
 
 
 def main() -> None:

@@ -117,11 +117,15 @@ def test_gate_holds_from_boot_without_hbcored_until_it_is_opened_or_removed(serv
 @pytest.mark.slow
 def test_gate_follows_the_configuration(servers: list[Container]) -> None:
     node1, node2 = servers
-    add_group(servers, f"{FILESYSTEM} systemd:app systemd:db apache2")  # app pulls in a later unit
+    for server in servers:  # an init script whose unit is an alias, like mysql
+        server.run("cp /etc/init.d/apache2 /etc/init.d/httpd; ln -s apache2.service /lib/systemd/system/httpd.service")
+        server.run("systemctl daemon-reload")
+    add_group(servers, f"{FILESYSTEM} systemd:app systemd:db httpd")  # app pulls in a later unit
     assert not try_start(node2, "apache2")
+    assert not list_unit_alarms(node2)
     node1.run("sed -i s,/srv/db,/srv/new, /etc/ha.d/haresources && hbctl config apply /etc/ha.d --yes")
     node1.run("systemctl is-active db && mountpoint /srv/new")
-    node1.run("hbctl group remove main --yes")
+    node1.run("hbctl group delete main --yes")
     until(lambda: not any(map(has_gate, servers)), TIMEOUT_S, 0.5)
     assert all(map(try_start, servers))
 
