@@ -290,18 +290,18 @@ def test_node_can_still_be_fenced_after_it_has_left_and_returned_twice(clusters:
 @pytest.mark.slow
 def test_gates_are_removed_for_pacemaker_and_return_with_a_rollback(clusters: ReusedCluster) -> None:
     def count_gates() -> int:
-        return sum("gate" in node.run("systemctl show -P DropInPaths db") for node in c.nodes)
+        return sum("gate" in node.run("systemctl show -P DropInPaths queue") for node in c.nodes)
 
     c = clusters.take()
-    c.run_everywhere(r"printf '[Service]\nExecStart=sleep infinity\n' >/etc/systemd/system/db.service")
-    c.node1.run("hbctl group add systemd:db --name gated --prefer node1 --yes")
+    c.run_everywhere(r"printf '[Service]\nExecStart=sleep infinity\n' >/etc/systemd/system/queue.service")
+    c.node1.run("hbctl group add systemd:queue --name gated --prefer node1 --yes")
     c.wait_healthy()
     kill_at(c, "prepare")
     assert count_gates() == 0
     assert c.admin.run(*MIGRATE, "--rollback")
     until(lambda: count_gates() == 2, TIMEOUT_S, 0.5)
-    assert [node.execute("systemctl restart db").returncode for node in c.nodes] == [0, 1]
+    assert [node.execute("systemctl restart queue").returncode for node in c.nodes] == [0, 1]
     c.wait_healthy()
     assert c.admin.run(*MIGRATE)
     c.node1.run(f"timeout {TIMEOUT_S} systemctl stop pacemaker")
-    until(lambda: c.node2.execute("systemctl is-active db").returncode == 0, TIMEOUT_S, 1)
+    until(lambda: c.node2.execute("systemctl is-active queue").returncode == 0, TIMEOUT_S, 1)
