@@ -149,7 +149,7 @@ def test_generated_units_are_managed_and_gated(servers: list[Container]) -> None
     node1, node2 = servers
     for server in servers:
         server.run(INSTALL_GENERATOR)
-    add_group(servers, r"'systemd:srv-my\x2ddb.mount' systemd:pod", "pod")
+    add_group(servers, r"'systemd:srv-my\x2ddb.mount' systemd:pod --unfenced-disk accept", "pod")
     assert not try_start(node2, "/srv/my-db")
     assert not try_start(node2, "pod")
     node1.run("rm /run/systemd/generator/pod.service")  # as during a reload
