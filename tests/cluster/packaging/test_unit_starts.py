@@ -63,7 +63,7 @@ def read_pid(server: Container) -> str:
 
 
 def wait_restarted(server: Container, old_pid: str) -> None:
-    until(lambda: read_pid(server) != old_pid and server.execute("hbctl status --json").returncode == 0, TIMEOUT_S, 1)
+    until(lambda: read_pid(server) != old_pid and "daemon-reloaded" in server.run("cat /var/log/ha-log"), TIMEOUT_S, 1)
 
 
 def wait_started(server: Container) -> None:
@@ -100,13 +100,16 @@ def test_recovery_ends_with_a_stop_but_outlasts_the_unit_timeout_and_a_restart(s
 @pytest.mark.system
 @pytest.mark.parametrize("exclusive", ["false", pytest.param("true", marks=pytest.mark.slow)])
 def test_restart_of_a_unit_together_with_hbcored_does_not_deadlock(servers: list[Container], exclusive: str) -> None:
-    """Needrestart runs this command after the upgrade of a library."""
+    """Needrestart runs `systemctl restart apache2 hbcored` after the upgrade of a library."""
     node1, _ = servers
     options = f"--exclusive {exclusive} --resource-check apache2 http=http://127.0.0.1/ --prefer node1"
     node1.run(f"hbctl group add {VIP} systemd:apache2 --name main {options} --yes")
     node1.run(DELAY_RESTART)
     pid = read_pid(node1)
-    node1.run("systemctl restart --no-block apache2 hbcored")
+    # systemctl queues one job after the other. The deadlock needs the first to begin in between.
+    node1.run("systemctl restart --no-block apache2")
+    until(lambda: node1.run("systemctl show -P ActiveState apache2").strip() == "deactivating")
+    node1.run("systemctl restart --no-block hbcored")
     wait_restarted(node1, pid)
     wait_started(node1)
     node1.run(f"curl --fail --silent http://{VIP}/")

@@ -72,7 +72,7 @@ def test_recovery_after_a_power_loss_outlasts_a_minute_and_restarts_of_hbcored()
     "agent",
     [
         pytest.param("db", marks=pytest.mark.system),
-        pytest.param("ocf:site:db", marks=[pytest.mark.slow, pytest.mark.needs("/usr/lib/ocf")]),
+        pytest.param("ocf:site:db", marks=[pytest.mark.slow, pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat")]),
     ],
 )
 def test_stop_and_standby_interrupt_a_recovery_but_a_reload_does_not(agent: str) -> None:
@@ -93,7 +93,7 @@ def test_stop_and_standby_interrupt_a_recovery_but_a_reload_does_not(agent: str)
         assert c.hbctl("node1", "system", "reload").code == 0
         until(lambda: group_status(c, "node1")["state"] == "starting")
         assert is_recovering(c, "node1")
-        assert c.hbctl("node1", "node", "standby", "node1", "--yes").code == 0
+        assert c.hbctl("node1", "standby", "node1", "--yes").code == 0
         c.wait_serving("node2")
         assert not is_recovering(c, "node1")
         assert (len(list_attempts(c)), c.starts(), c.fence_count()) == (2, ["node2"], 0)
