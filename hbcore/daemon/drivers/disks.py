@@ -249,13 +249,24 @@ class StandbyClaims:
         state = self._state
         if group.frozen or state.maintenance_of(group.name) is not None or state.is_in_maintenance(state.node_name):
             return
-        if group.phase in ACTIVE_PHASES or not state.active_nodes(group, clock.now_ns()):
+        if group.phase in ACTIVE_PHASES or not self._runs_elsewhere(group):
             return
         mounts = [entry for entry in group.lifecycle.resources if entry.resource.filesystem is not None]
         if all(entry.state is ResourcePhase.STOPPED for entry in mounts):
             for entry in mounts:
                 if device := get_protected_device(entry.resource):
                     yield StandbyDisk(group.name, device)
+
+    def _runs_elsewhere(self, group: Group) -> bool:
+        """True if a peer may be running the group.
+
+        The last report of a lost peer keeps a claim, but begins none: the group may have been taken over since.
+        """
+        now_ns = clock.now_ns()
+        nodes = set(self._state.active_nodes(group, now_ns))
+        if not any(disk.group == group.name for disk in self._wanted):
+            nodes &= self._state.live_peers(now_ns)
+        return bool(nodes)
 
     async def _protect(self, disk: StandbyDisk) -> None:
         """Hold the disk whenever that is safe, and otherwise watch for a mount, until canceled."""

@@ -188,3 +188,16 @@ def test_disk_named_by_a_label_without_a_udev_link_is_checked(tmp_path: Path) ->
         start_container(c, "node1")
         c.call_api("node1", "act", verb="group-stop", group=VIP)
         assert disk.devices["node1"] in until(lambda: alarms(c, "node1").get(NOT_RELEASED))
+
+
+@pytest.mark.slow
+def test_claim_outlasts_the_loss_of_an_unfenced_owner_but_not_the_takeover(tmp_path: Path) -> None:
+    with running_pair(tmp_path, fencing=False) as (c, _):
+        until(lambda: is_claimed(c, "node2"))
+        c.power_off("node1")
+        wait_event(c, "node2", "peer-lost")
+        assert is_claimed(c, "node2")
+        c.wait_serving("node2")
+        assert c.hbctl("node2", "group", "stop", "db", "--yes").code == 0
+        c.watch(1)  # the time that a new claim would need
+        assert c.run("node2", "e2fsck", "-fp", DISK).code == 0
