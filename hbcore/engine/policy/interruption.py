@@ -52,8 +52,8 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
         group.in_outage = True
     if _has_failed_here(group) or _has_lost_owner(state, group, now_ns):
         group.in_outage = True
-    for other in prerequisites:  # the group waits for as long as they move
-        if not state.running_node(other.name, now_ns):
+    for other in prerequisites:  # the group waits for as long as they move or restart
+        if not state.running_node(other.name, now_ns) or other.lifecycle.run_state is GroupRunState.STARTING:
             group.last_active_ns = max(group.last_active_ns, other.last_active_ns)
 
 

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.engine.policy import interruption
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
@@ -140,6 +141,15 @@ def test_restart_succeeds_only_when_the_dependents_run_again(sim: Chain) -> None
         changes += sim.run(1)
         assert not restart.done_ns or changes == STOPS + starts("node1")
     assert restart.done_ns
+
+
+@pytest.mark.system
+def test_wait_for_a_slow_restart_of_the_primary_is_planned(sim: Chain) -> None:
+    sim.owner.agents[DISK, "disk"] = AgentBehavior(stop_ns=15 * SECOND)
+    sim.command(CommandVerb.RESTART, DISK)
+    assert sim.run(12) == STOPS[:2]
+    state = get_engine(sim.owner).state
+    assert interruption.classify(state, state.groups[DB], sim.owner.now) == "planned"
 
 
 def test_recovery_restarts_only_what_depends_on_the_failed_service(sim: Chain) -> None:
