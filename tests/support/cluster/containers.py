@@ -58,13 +58,14 @@ mount -t tmpfs shm dev/shm
 mount -t tmpfs -o mode=755 run run
 mount -t tmpfs -o mode=1777 tmp tmp
 hostname "$1"
+if [ "$2" = / ]; then log=console; else log=journal; fi  # an overlay of this machine does not start journald
 shift 2
 for shared; do mkdir -p ".$shared"; mount --bind -o ro "$shared" ".$shared"; done
 pivot_root . old
 umount -l /old
 mount --make-rshared /  # as on a real server; otherwise a sandboxed service keeps a copy of every mount
 if [ -e /first-boot ]; then sh -e /first-boot; rm /first-boot; fi
-exec env -i container=hbtui PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --log-target=console
+exec env -i container=hbtui PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --log-target=$log
 """
 # Turns an overlay of this machine into a fresh server, with only sshd and Apache enabled and hbtui installed from
 # source as in docs/guide/install.md.
