@@ -306,6 +306,7 @@ def _run_unattended_upgrades(c: StockCluster, node: Container) -> None:
         status = re.sub(rf"(Version: |\([<=>]+ ){re.escape(version)}(?=[)\n])", r"\g<0>~", status)
     status_file.write_text(status)
     assert all(version.endswith("~") for version in _query_packages(node, patterns, "Version"))
+    node.path("/etc/apt/apt.conf.d/offline").write_text('APT::Install-Recommends "false";\n')  # none are downloaded
     c.run(node, "unattended-upgrade --verbose --no-minimal-upgrade-steps")
     assert not any(version.endswith("~") for version in _query_packages(node, patterns, "Version"))
     assert not c.run(node, "dpkg --audit")
