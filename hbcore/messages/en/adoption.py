@@ -19,10 +19,8 @@ MESSAGES = {
     "`systemctl status {unit}` on {node}",
     "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",
     "gates-step-remove": "Remove the gate of {unit}",
-    "gates-left-stopped": "{unit} is left stopped and disabled. To use it without the cluster, run `systemctl enable "
-    "--now {unit}`",
-    "gates-left-running": "{unit} is left running, but disabled. To use it without the cluster, run `systemctl enable "
-    "{unit}`",
+    "gates-left-stopped": "{unit} is left stopped and disabled. Start or enable it only if no other node uses its data",
+    "gates-left-running": "{unit} is left running, but disabled. Enable it only if no other node uses its data",
     "gates-mounts-kept": "{unit} still starts on {node} only while its file systems are mounted. If its data moves, "
     "delete {path}",
     "gates-not-removed": "{node} cannot remove the gates of its units: {reason}",
