@@ -87,7 +87,7 @@ def describe_agent(agent: str) -> AgentDetails:
 
 def _describe_power_declaration() -> AgentParameter:
     """Describe `cuts_power` like a parameter of the agent, so that forms ask for it."""
-    summary = format_message("fencing-cuts-power")
+    summary = format_message("fence-cuts-power")
     return AgentParameter(
         name=CUTS_POWER, required=True, type="select", default=None, summary=summary, description="", choices=["true"]
     )

@@ -63,6 +63,8 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "number-bad": {"option", "value", "low", "high"},
     "number-trailing": {"option", "char", "column", "line"},
     "more-problems": {"count"},
+    "fencing-undeclared": {"agent"},
+    "fencing-effect-known": {"agent"},
     "weight-known-light": {"source"},
     "weight-unknown-agent": {"source"},
     "weight-drbd": {"source"},

@@ -467,7 +467,6 @@ YAML = {
     "fencing-undeclared": "{agent} is not known to power a node off. If its action `off` does, add `cuts_power=true` "
     "to the command, or `cuts_power: true` to the device in hbcore.yaml. Otherwise use another agent",
     "fencing-effect-known": "the effect of {agent} is known and cannot be changed: remove `cuts_power`",
-    "fencing-cuts-power": "Set to true to confirm that this agent powers the node off. Disconnecting it is not enough.",
     "fencing-key": "the `key` of {node} must be a lowercase hexadecimal number without 0x, not {key}. For "
     "fence_mpath, use the node's reservation_key from /etc/multipath.conf",
     "fencing-key-duplicate": "{node} and {other} have the same reservation key {key}, so fencing one would lock out "

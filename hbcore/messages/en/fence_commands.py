@@ -74,6 +74,7 @@ MESSAGES: dict[str, str] = {
     "`hbctl fence confirm NODE`.",
     "fence-agent-missing": "{agent} is not installed on {node}. Install the package fence-agents on all nodes.",
     "fence-agent-misspelled": "{agent} is not installed on {node}. Did you mean {closest}?",
+    "fence-cuts-power": "Set to true to confirm that this agent powers the node off. Disconnecting it is not enough.",
     "fence-no-metadata": "{agent} returned no valid metadata. To see why, run `{agent} -o metadata` on the node.",
     "fence-param-unknown": "{agent} has no parameter {name}; closest match: {closest}. Its parameters are: {known}.",
     "fence-param-missing": "{agent} requires {name}=VALUE ({text}).",
