@@ -306,11 +306,24 @@ def _run_unattended_upgrades(c: StockCluster, node: Container) -> None:
         status = re.sub(rf"(Version: |\([<=>]+ ){re.escape(version)}(?=[)\n])", r"\g<0>~", status)
     status_file.write_text(status)
     assert all(version.endswith("~") for version in _query_packages(node, patterns, "Version"))
-    node.path("/etc/apt/apt.conf.d/offline").write_text('APT::Install-Recommends "false";\n')  # none are downloaded
+    _prune_package_lists(node)
+    node.path("/etc/apt/apt.conf.d/keep").write_text('Unattended-Upgrade::Keep-Debs-After-Install "true";\n')
     c.run(node, "unattended-upgrade --verbose --no-minimal-upgrade-steps")
     assert not any(version.endswith("~") for version in _query_packages(node, patterns, "Version"))
     assert not c.run(node, "dpkg --audit")
     c.run(node, "needrestart -r a")
+
+
+def _prune_package_lists(node: Container) -> None:
+    """Let apt know only the packages that are downloaded.
+
+    Otherwise unattended-upgrades would try to fetch recommended ones, and spend half a minute on the whole archive.
+    """
+    downloaded = {path.name.partition("_")[0] for path in node.path("/var/cache/apt/archives").glob("*.deb")}
+    first_lines = {f"Package: {name}" for name in downloaded}
+    for path in node.path("/var/lib/apt/lists").glob("*_Packages"):
+        stanzas = path.read_text().split("\n\n")
+        path.write_text("".join(f"{stanza}\n\n" for stanza in stanzas if stanza.partition("\n")[0] in first_lines))
 
 
 def _reinstall(c: StockCluster, node: Container, patterns: str) -> None:
