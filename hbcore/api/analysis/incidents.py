@@ -53,7 +53,7 @@ FAILURES_COUNTED = "failures-counted"
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
 
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
-_DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group")
+_DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone")
 _DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms

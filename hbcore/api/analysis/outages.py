@@ -65,7 +65,7 @@ START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
 
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
 _REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback")
-_CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run")
+_CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run", "primary-stops")
 # After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
 _EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES)
 

@@ -111,7 +111,6 @@ def group_message_args(
         failures.get((node, group.name), coded("failed-unknown-cause", node=node)) for node in (state.node_name, peer)
     )
     return {
-        "current_node": holder or "-",
         "failed_here": local_failure,
         "failed_there": peer_failure,
         "group": group.definition.display_name,

@@ -154,6 +154,7 @@ MESSAGES: dict[str, str] = {
     "cause-disk-locked": "no write access to the shared disk",
     "cause-waits-for-group": "waiting for another group",
     "cause-follows-group": "colocated with another group",
+    "cause-primary-stops": "the group that it depends on is interrupted",
     "cause-dependent-cannot-run": "a colocated group cannot run on the same node",
     "cause-keeps-apart": "kept apart from another group",
     "cause-isolated-here": "ping node unreachable",
@@ -182,7 +183,7 @@ MESSAGES: dict[str, str] = {
     "cause-peer-answers": "the peer still answers for the virtual IP",
     # -- Reasons for a group's placement -------------------------------------------------------------------------------
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
-    "why-pinned": "moved to {current_node} by operator; `hbctl group unpin {group}` allows failback",
+    "why-pinned": "moved to {preferred_node} by operator; `hbctl group unpin {group}` allows failback",
     "why-pinned-elsewhere": "pinned to {preferred_node} by operator; `hbctl group unpin {group}` removes the pin",
     "why-stop-fails": "{failed_here}. Retrying; no other node can start the group until it stops",
     "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
@@ -667,7 +668,8 @@ MESSAGES: dict[str, str] = {
     "alarm-disk-missing": "{device} is missing or unreachable on {node}, so {group} cannot start there",
     "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}. Run "
     "`hbctl group stop {group}`, release the disk on {node}, and check the file system before you start the group",
-    "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",
+    "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}. Release "
+    "the disk, or the node may be fenced",
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
     "disk-holder-mount": "it is mounted on {directory}",
     "disk-holder-namespace": "it is mounted on {directory} in the mount namespace of process {pid} ({program})",

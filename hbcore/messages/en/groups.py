@@ -37,8 +37,8 @@ MESSAGES: dict[str, str] = {
     "help-group-unfenced-disk": "whether to refuse a new shared disk in a pair without fencing, or accept that an "
     "automatic failover can corrupt it",
     "disk-unfenced": "a failover of {group} could corrupt {disk}, because no fence device covers {nodes}. Run `hbctl "
-    "fence add` first, or set one of the group's options: `--failover manual`, or `--unfenced-disk accept` to take "
-    "the risk",
+    "fence add` first, or add or edit the group with `--failover manual`, or with `--unfenced-disk accept` to take "
+    "the risk. The wizard has both under Policy",
     "disk-unfenced-new-cluster": "a failover could corrupt {disk}, because a new pair has no fencing. Create the "
     "cluster without this group, then run `hbctl fence add` and `hbctl group add`",
     "group-option-guard": "Guard",
@@ -63,7 +63,7 @@ MESSAGES: dict[str, str] = {
     "help-resource-add": "Add a resource to a group. A virtual IP goes after the group's other addresses, and any "
     "other resource at the end. `hbctl agent list` shows the available agents.",
     "example-resource-add": "hbctl resource add web systemd:nginx\n"
-    "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --start-timeout 5m",
+    "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --stop-timeout 5m",
     "help-resource-set": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "
     "duration is in seconds or has a unit, as in 500ms or 2m. An empty value restores the default.",
     "example-resource-set": "hbctl resource set apache2 --monitor-interval 30s --stop-timeout 2m\n"

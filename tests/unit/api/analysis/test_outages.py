@@ -71,6 +71,13 @@ def test_loss_of_a_node_that_has_not_reported_its_start_is_not_part_of_the_move(
     ]
 
 
+def test_stop_of_a_dependent_for_its_primary_is_no_failure() -> None:
+    stopped = event(100.0, "node1", "group-stopping", why="primary-stops")
+    assert "primary-stops" not in stopped.text
+    events = [STARTED, stopped, event(102.0, "node2", "group-started")]
+    assert summarize(events, RUNNING) == [("move", 100.0, 102.0, False)]
+
+
 def test_blocked_failover_is_ongoing_and_unconfirmed() -> None:
     reasons = [Message(code="why-waits-for-fencing", text="confirm that node1 is off")]
     (outage,) = find_outages(NODE_LOSS[:2], status(160.0, "unknown", "node1", lost=True, reasons=reasons))

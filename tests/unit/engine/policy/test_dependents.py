@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.engine.policy import interruption
@@ -17,6 +18,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices
+from tests.support.sim.health_observer import status_of
 from tests.support.sim.placement_cases import get_engine
 
 DISK, DB, APP = "httpd0", "httpd1", "httpd2"
@@ -118,6 +120,16 @@ def test_standby_and_failback_stop_dependents_first(sim: Chain) -> None:
     assert sim.run(30) == ["-app@node2", "-db@node2", "-disk@node2", *starts("node1")]
 
 
+def test_stop_for_a_move_names_the_destination(sim: Chain) -> None:
+    sim.command(CommandVerb.MOVE, DISK, "node2")
+    sim.run(1)
+    status = status_of(sim.owner)
+    assert status is not None
+    reason = status.groups[0].reasons[0]
+    assert reason.code == "stopping-because"
+    assert "node2" in reason.text
+
+
 def test_shutdown_stops_dependents_first(sim: Chain) -> None:
     sim.owner.request_shutdown()
     assert sim.run() == STOPS + starts("node2")
@@ -196,6 +208,9 @@ def test_dependents_stay_stopped_while_the_storage_is_disabled(sim: Chain) -> No
     disabled = replace(disk, resources=disk.resources[:1], disabled=disk.resources[1:])
     assert sim.edit(disabled, db, app) == {("stop", DB), ("stop", APP)}
     assert sim.run() == STOPS
+    status = status_of(sim.owner)
+    assert status is not None
+    assert [incident.kind for incident in list_incidents(status)] == ["disabled"]
     assert sim.edit(disk, db, app) == {("start", DB), ("start", APP)}
     assert sim.run() == starts("node1")
 
