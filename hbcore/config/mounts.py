@@ -6,12 +6,15 @@ This module only interprets the configuration; it does not access the mounts.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 
 from msgspec import Struct
 
 from hbcore.model.config import GroupDef, Resource
 
+FSTAB = Path("/etc/fstab")
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 _READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
@@ -42,6 +45,21 @@ class Mount(Struct, frozen=True):
         return is_network_share(self.device)
 
 
+class FstabEntry(Struct, frozen=True):
+    """A line of fstab(5).
+
+    Attributes:
+        path: The local path of the device, or "" if it has none.
+        is_automatic: It is mounted at boot.
+        is_checked: systemd runs fsck before it mounts it.
+    """
+
+    path: str
+    directory: str
+    is_automatic: bool
+    is_checked: bool
+
+
 def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
     for group in groups:
         for resource in group.resources:
@@ -49,13 +67,33 @@ def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
                 yield Mount(group, *parts)
 
 
+def parse_fstab(text: str) -> Iterator[FstabEntry]:
+    """Yield the entries of an fstab(5) text."""
+    for line in text.splitlines():
+        device, directory, _, options, _, fsck_pass, *_ = line.partition("#")[0].split() + [""] * 6
+        if directory:
+            yield FstabEntry(
+                path=to_device_path(device),
+                directory=os.path.normpath(directory.replace(r"\040", " ")),
+                is_automatic="noauto" not in options.split(","),
+                is_checked=fsck_pass not in ("", "0"),
+            )
+
+
 def iter_boot_mounts(fstab: str) -> Iterator[tuple[str, str]]:
     """Yield the path and mount point of each local device that this fstab(5) text mounts at boot."""
-    for line in fstab.splitlines():
-        device, directory, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
-        path = to_device_path(device)
-        if path and "noauto" not in options.split(","):
-            yield path, os.path.normpath(directory)
+    return ((entry.path, entry.directory) for entry in parse_fstab(fstab) if entry.path and entry.is_automatic)
+
+
+def find_mount_point(resource: Resource) -> str:
+    """Return the directory on which a Filesystem resource or a mount unit mounts, or ""."""
+    _, directory, _ = resource.filesystem or ("", "", "")
+    if resource.agent == "systemd" and resource.kind.endswith(".mount"):
+        escaped = os.fsencode("/" + resource.kind.removesuffix(".mount").replace("-", "/"))  # systemd-escape(1)
+        directory = os.fsdecode(re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), escaped))
+    if not directory.startswith("/") or not directory.isprintable():
+        return ""
+    return os.path.normpath(directory)
 
 
 def is_opaque_storage(resource: Resource) -> bool:

@@ -10,11 +10,12 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from pathlib import Path
 
 from msgspec import Struct
 
+from hbcore.config.mounts import find_mount_point, parse_fstab
 from hbcore.host.procfs import list_directory, read_text
 from hbcore.host.services import SystemdUnit, reload_systemd
 from hbcore.host.storage import atomic_file
@@ -28,8 +29,10 @@ PERMIT_DIR = Path(DEFAULT_RUNTIME_DIR, "permits")
 RELOAD_MARKER = Path(DEFAULT_RUNTIME_DIR, "gates-changed")  # exists until systemd has loaded a change
 
 _GATE_HEADER = "# Written by hbcored: only the cluster may start this unit. To start it by hand, use maintenance."
+_FSTAB_HEADER = "# Written by hbcored: systemd must not check or mount a disk that another node may be using."
 _MOUNTS_HEADER = "# Keeps this unit from starting without its data. Delete this file if the data has moved."
 _MOUNT_ASSERTION = "AssertPathIsMountPoint="
+_MOUNT_CONDITION = "ConditionPathIsMountPoint="
 _EMPTY_ASSERTION = re.compile(r"^\s*Assert\w+\s*=\s*$", re.MULTILINE)
 
 
@@ -38,6 +41,7 @@ class UnitGate(Struct, frozen=True):
 
     needs_permit: bool
     mount_points: frozenset[str] = frozenset()
+    skips_unit: bool = False  # instead of failing it, which for an entry of fstab could end a boot in emergency mode
 
 
 _NO_GATE = UnitGate(needs_permit=False)
@@ -46,7 +50,7 @@ _NO_GATE = UnitGate(needs_permit=False)
 # -- Planning ----------------------------------------------------------------------------------------------------------
 
 
-def plan_gates(groups: Iterable[GroupDef], units: Mapping[Resource, str]) -> dict[str, UnitGate]:
+def plan_gates(groups: Sequence[GroupDef], units: Mapping[Resource, str]) -> dict[str, UnitGate]:
     """Return the gate of each unit that has one.
 
     A service in several groups, or in two definitions of one group, gets only what all of them require.
@@ -57,7 +61,7 @@ def plan_gates(groups: Iterable[GroupDef], units: Mapping[Resource, str]) -> dic
     """
     by_service: dict[tuple[str, ...], UnitGate] = {}
     for group in groups:
-        mount_points: set[str] = set()
+        mount_points = _list_primary_mounts(group, groups)
         for resource in (*group.resources, *group.disabled):
             gate = _NO_GATE
             if group.exclusive and not resource.policy.per_node:
@@ -65,29 +69,60 @@ def plan_gates(groups: Iterable[GroupDef], units: Mapping[Resource, str]) -> dic
             other = by_service.get(resource.service_id, gate)
             needs_permit = gate.needs_permit and other.needs_permit
             by_service[resource.service_id] = UnitGate(needs_permit, gate.mount_points & other.mount_points)
-            if directory := _find_mount_point(resource):
+            if directory := find_mount_point(resource):
                 mount_points.add(directory)
     # The arguments of an init script may select one instance, whereas its unit stands for all of them.
     gates = {unit: by_service[resource.service_id] for resource, unit in units.items() if not resource.args}
     return {unit: gate for unit, gate in gates.items() if gate != _NO_GATE}
 
 
-def _find_mount_point(resource: Resource) -> str:
-    """Return the directory on which a Filesystem resource or a mount unit mounts, or ""."""
-    _, directory, _ = resource.filesystem or ("", "", "")
-    if resource.agent == "systemd" and resource.kind.endswith(".mount"):
-        escaped = os.fsencode("/" + resource.kind.removesuffix(".mount").replace("-", "/"))  # systemd-escape(1)
-        directory = os.fsdecode(re.sub(rb"\\x([0-9a-f]{2})", lambda match: bytes([int(match[1], 16)]), escaped))
-    if not directory.startswith("/") or not directory.isprintable():
-        return ""
-    return os.path.normpath(directory)
+def plan_fstab_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGate]:
+    """Return the gates that keep systemd from checking and mounting the file systems of exclusive groups.
+
+    RequiresMountsFor= pulls in an entry of fstab despite `noauto`, and before the unit's own assertions are tested.
+    """
+    directories = set()
+    managed_units = set()
+    for group in groups:
+        for resource in (*group.resources, *group.disabled):
+            if resource.agent == "systemd":
+                managed_units.add(resource.kind)
+            if group.exclusive and not resource.policy.per_node:
+                directories.add(find_mount_point(resource))
+    gates = {}
+    for entry in parse_fstab(fstab):
+        if entry.directory in directories:
+            gate = UnitGate(needs_permit=False, mount_points=frozenset({entry.directory}), skips_unit=True)
+            gates[f"{_escape_path(entry.directory)}.mount"] = gate
+            if entry.path and entry.is_checked:
+                gates[f"systemd-fsck@{_escape_path(entry.path)}.service"] = gate
+    return {unit: gate for unit, gate in gates.items() if unit not in managed_units}
+
+
+def _list_primary_mounts(group: GroupDef, groups: Sequence[GroupDef]) -> set[str]:
+    """Return the mount points of the group's ordered primaries, direct or not, that all their definitions have."""
+    if not group.ordered_primary:
+        return set()
+    others = [other for other in groups if other.name != group.name]  # an edit may reverse the order
+    by_definition = [
+        {*map(find_mount_point, (*primary.resources, *primary.disabled)), *_list_primary_mounts(primary, others)}
+        for primary in {other for other in others if other.name == group.ordered_primary}
+    ]
+    return set.intersection(*by_definition) - {""} if by_definition else set()
+
+
+def _escape_path(path: str) -> str:
+    """Return an absolute path as it appears in a unit name (systemd.unit(5), "String Escaping")."""
+    escaped = re.sub(rb"^\.|[^\w:./]", lambda match: b"\\x%02x" % ord(match[0]), os.fsencode(path.strip("/")))
+    return escaped.decode().replace("/", "-")
 
 
 def render_gate(unit: str, gate: UnitGate) -> str:
     """Return the text of a gate's drop-in."""
     assertions = [f"AssertPathExists={PERMIT_DIR / unit}"] if gate.needs_permit else []
-    assertions += [_MOUNT_ASSERTION + directory.replace("%", "%%") for directory in sorted(gate.mount_points)]
-    return _render_drop_in(_GATE_HEADER, assertions)
+    setting = _MOUNT_CONDITION if gate.skips_unit else _MOUNT_ASSERTION
+    assertions += [setting + directory.replace("%", "%%") for directory in sorted(gate.mount_points)]
+    return _render_drop_in(_FSTAB_HEADER if gate.skips_unit else _GATE_HEADER, assertions)
 
 
 def _render_drop_in(header: str, assertions: Iterable[str]) -> str:
@@ -134,7 +169,7 @@ def release_gates() -> dict[str, Path]:
     """
     kept = {}
     for unit, text in read_gates().items():
-        if assertions := [line for line in text.splitlines() if line.startswith(_MOUNT_ASSERTION)]:
+        if assertions := [line for line in text.splitlines() if line.startswith((_MOUNT_ASSERTION, _MOUNT_CONDITION))]:
             kept[unit] = _build_path(unit, MOUNTS_NAME)
             _write_drop_in(kept[unit], _render_drop_in(_MOUNTS_HEADER, assertions))
         _replace_gate(unit, None)

@@ -11,7 +11,9 @@ from pathlib import Path
 
 from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
+    FSTAB,
     Mount,
+    find_mount_point,
     is_network_share,
     iter_boot_mounts,
     iter_mounts,
@@ -21,7 +23,6 @@ from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import list_mounts, read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
-FSTAB = Path("/etc/fstab")
 # Types that mount(8) and the agent know. They are never reported, because a missing module may still be installed.
 KNOWN_FSTYPES = frozenset(
     {
@@ -61,7 +62,7 @@ def find_problems(
 ) -> tuple[Problem, ...]:
     """Warn about unknown file system types, shared mount points, missing devices, and devices mounted at boot.
 
-    It is an error if two groups mount one device under different names.
+    It is an error if two groups mount one device under different names, or if a gate would fail a mount at boot.
 
     `fstypes` are the types that this host can mount; None detects them when needed.
     """
@@ -93,7 +94,18 @@ def find_problems(
         elif mount.directory.rstrip("/") in boot_directories:
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
     _check_device_aliases(config, findings)
+    _check_mount_units(config, fstab, findings)
     return findings.finish()
+
+
+def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemReport) -> None:
+    """Reject a mount unit that needs a permit and that fstab mounts at boot, which would end in emergency mode."""
+    devices = {directory: path for path, directory in iter_boot_mounts(read_text(fstab))}
+    for group in config.groups:
+        for resource in (*group.resources, *group.disabled):
+            needs_permit = resource.agent == "systemd" and group.exclusive and not resource.policy.per_node
+            if needs_permit and (device := devices.get(find_mount_point(resource))):
+                findings.error(group.location.line, "disk-at-boot", device=device, file=fstab)
 
 
 def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:

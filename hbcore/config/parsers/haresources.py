@@ -323,7 +323,8 @@ def _parse_class_resource(agent_class: str, word: str, kind: str, args: list[str
 def parse_unit(name: str) -> Resource | ParseFailure:
     """Parse the name of a systemd unit. The resource's `kind` is the full name, by default that of a service."""
     unit = name if name.endswith(UNIT_SUFFIXES) else f"{name}.service"
-    if _UNIT_NAME.fullmatch(unit) is None:
+    # systemd applies the drop-ins of a template (NAME@) or a prefix (NAME-), and so its gate, to many other units.
+    if _UNIT_NAME.fullmatch(unit) is None or unit.rpartition(".")[0].endswith(("@", "-")):
         return make_failure("unit-bad", value=name)
     return Resource(unit.removesuffix(".service"), "systemd", unit)
 

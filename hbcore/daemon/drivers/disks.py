@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.config.mounts import is_writable_local_mount, iter_boot_mounts, to_device_path
+from hbcore.config.mounts import FSTAB, is_writable_local_mount, iter_boot_mounts, to_device_path
 from hbcore.daemon.monitors.shared_disks import DEVICE_DIRS, is_offline, iter_required_disks
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.group import Group
@@ -31,7 +31,6 @@ from hbcore.model.config import SECOND, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import RUNNING_OUTCOMES, OperationFinished, OperationOutcome
 
-FSTAB = Path("/etc/fstab")
 HELPER_TIMEOUT_S = 5.0  # a helper that takes longer to answer or to exit is stuck on its disk
 RELEASE_RETRY_S = 0.5
 CLAIM_RETRY_S = 5.0

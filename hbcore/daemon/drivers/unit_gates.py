@@ -8,11 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hbcore.agents.lookup import AgentPaths, map_units
+from hbcore.config.mounts import FSTAB
 from hbcore.daemon.monitors.units import UnitWarning, check_units
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import unit_gates
+from hbcore.host.procfs import read_text
 from hbcore.host.services import has_systemd
 from hbcore.host.unit_gates import UnitGate
 from hbcore.model.config import GroupDef, Resource
@@ -81,7 +83,8 @@ class UnitGateDriver:
 
     async def _poll(self, definitions: Sequence[GroupDef]) -> None:
         self._units = await asyncio.to_thread(map_units, definitions, self._paths)
-        gates = unit_gates.plan_gates(definitions, self._units)
+        fstab = await asyncio.to_thread(read_text, FSTAB)
+        gates = unit_gates.plan_gates(definitions, self._units) | unit_gates.plan_fstab_gates(definitions, fstab)
         warnings = await self._install(gates) if self._owns_gates else []
         if self._changed.is_set():
             return
@@ -110,10 +113,12 @@ class UnitGateDriver:
         """Yield the units that the cluster has started or adopted and not begun to stop; in maintenance, all units.
 
         A unit that is starting may pull in later ones of its group, as nfs-server does with nfs-mountd.
+        Maintenance permits a mount unit only on the owner, because a package upgrade on a standby may pull it in.
         """
-        if group.frozen or self._state.maintenance_of(group.name) is not None:
-            yield from _list_units(group.definition)
-            return
+        maintenance = self._state.maintenance_of(group.name)
+        if group.frozen or maintenance is not None:
+            is_owner = maintenance is not None and maintenance.owner == self._state.node_name
+            yield from (unit for unit in _list_units(group.definition) if is_owner or not unit.endswith(".mount"))
         follows_starting_unit = False
         for entry in group.lifecycle.resources:
             is_managed = entry.record in (RecordStage.STARTING, RecordStage.STARTED)

@@ -32,6 +32,13 @@ printf '[Service]\nExecStart=sleep infinity\n' >"$1/pod.service"
 EOF
 systemctl daemon-reload
 """
+# Like Debian's postgresql@.service, the database requires its mounts. The servers have no fstab generator.
+REQUIRE_MOUNT = r"""set -e
+echo 'tmpfs /srv/db tmpfs noauto 0 0' >/etc/fstab
+printf '[Mount]\nWhat=tmpfs\nType=tmpfs\nWhere=/srv/db\n' >/etc/systemd/system/srv-db.mount
+printf '[Unit]\nRequiresMountsFor=/srv/db/main\n' >>/etc/systemd/system/db.service
+systemctl daemon-reload
+"""
 FILESYSTEM = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv/db::fstype=tmpfs"
 MOUNT = "mount -t tmpfs tmpfs /srv/db"
 EMERGENCY_PERMIT = "install -D /dev/null /run/hbcore/permits/db.service"  # docs/guide/services.md
@@ -156,3 +163,21 @@ def test_generated_units_are_managed_and_gated(servers: list[Container]) -> None
     node1.run("hbctl group move main node2 --yes")
     node2.run("systemctl is-active pod")
     assert not list_unit_alarms(node2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mount", [FILESYSTEM, "systemd:srv-db.mount"], ids=["agent", "unit"])
+def test_refused_unit_does_not_mount_its_disk_on_a_standby(servers: list[Container], mount: str) -> None:
+    node1, node2 = servers
+    for server in servers:
+        server.run(REQUIRE_MOUNT)
+    add_group(servers, f"{mount} systemd:db --unfenced-disk accept")
+    node2.run("systemctl restart wrapper && ! mountpoint /srv/db")  # as at boot
+    node1.run("hbctl maintenance on --yes")
+    node2.run("systemctl restart wrapper && ! mountpoint /srv/db")  # as in an upgrade
+    assert not node2.path("/var/db-started").exists()
+    assert try_start(node1)
+    node1.run("hbctl maintenance off --yes && hbctl group move main node2 --yes")
+    if mount == FILESYSTEM:
+        node1.run("systemctl stop hbcored && hbctl system remove-gates --yes")
+        node1.run("systemctl restart wrapper && ! mountpoint /srv/db")

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.host.unit_gates import UnitGate, plan_gates, render_gate
+from hbcore.config.parsers.haresources import parse_unit
+from hbcore.host.unit_gates import UnitGate, plan_fstab_gates, plan_gates, render_gate
 from hbcore.model.config import GroupDef, Resource, ResourcePolicy
 
 UNIT = "mariadb.service"
@@ -55,3 +56,31 @@ def test_unit_can_start_under_both_definitions_during_an_edit() -> None:
 
 def test_percent_sign_is_not_a_specifier() -> None:
     assert "AssertPathIsMountPoint=/100%%n\n" in render_gate(UNIT, UnitGate(False, frozenset({"/100%n"})))
+
+
+def make_dependent(name: str, primary: str, *resources: Resource) -> GroupDef:
+    return replace(make_group(*resources), name=name, runs_with=(primary,), starts_after=(primary,))
+
+
+def test_ordered_dependent_needs_the_mounts_of_its_primaries() -> None:
+    primaries = [make_group(make_mount("/data")), make_dependent("logs", "group", make_mount("/logs"))]
+    dependent = make_dependent("db", "logs", DATABASE)
+    assert plan_gates([dependent, *primaries], {DATABASE: UNIT})[UNIT].mount_points == {"/data", "/logs"}
+    for unordered in (replace(dependent, runs_with=()), replace(dependent, starts_after=())):
+        assert not plan_gates([unordered, *primaries], {DATABASE: UNIT})[UNIT].mount_points
+    edited = make_dependent("group", "logs", make_mount("/new"))
+    assert plan_gates([dependent, *primaries, edited], {DATABASE: UNIT})[UNIT].mount_points == {"/logs"}
+
+
+def test_fstab_entry_of_an_exclusive_group_is_neither_checked_nor_mounted() -> None:
+    fstab = "/dev/sda1 / ext4 defaults 0 1\nUUID=12-ab /srv/my\\040db/ ext4 noauto 0 2\n"
+    fsck = r"systemd-fsck@dev-disk-by\x2duuid-12\x2dab.service"
+    mount = r"srv-my\x20db.mount"
+    assert plan_fstab_gates([make_group(make_mount("/srv/my db"))], fstab).keys() == {fsck, mount}
+    assert plan_fstab_gates([make_group(Resource(mount, "systemd", mount))], fstab).keys() == {fsck}
+    assert not plan_fstab_gates([make_group(make_mount("/srv/my db"), exclusive=False)], fstab)
+
+
+def test_name_whose_gate_would_apply_to_other_units_is_refused() -> None:
+    for name in ("postgresql@", "systemd-.service"):
+        assert not isinstance(parse_unit(name), Resource)

@@ -109,6 +109,16 @@ def test_other_device_on_the_mount_point_at_boot_is_reported(tmp_path: Path) -> 
     assert [problem.code for problem in mounts.find_problems(config, fstab)] == ["mount-point-at-boot"]
 
 
+def test_mount_unit_whose_gate_would_fail_the_boot_is_an_error(tmp_path: Path) -> None:
+    files = {**BASE, "haresources": "node1 10.0.0.1 systemd:srv-x.mount\n"}
+    config = load_config(write_config(tmp_path / "ha.d", files)).config
+    assert config is not None
+    fstab = tmp_path / "fstab"
+    for options, expected in (("defaults", [("disk-at-boot", "error")]), ("noauto", [])):
+        fstab.write_text(f"/dev/sdb /srv/x ext4 {options} 0 2\n")
+        assert [(problem.code, problem.severity) for problem in mounts.find_problems(config, fstab)] == expected
+
+
 def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> None:
     link = tmp_path / "by-uuid"
     link.symlink_to("/dev/null")
