@@ -132,7 +132,9 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
         case Yield(node):
             if group.phase is not GroupPhase.IDLE:
                 group.log.add("yielded", "error", "failure", peer=node)
-                if _is_stray_duplicate(state, group, now_ns):
+                # A stored vote makes a node that has just started yield before it hears the owner.
+                is_against_vote = group.exclusive and group.lifecycle.is_stray and group.election.vote == node
+                if is_against_vote or _is_stray_duplicate(state, group, now_ns):
                     group.lifecycle.record_stray_copies(now_ns)
                 _stop_unowned(state, group, OwnershipLoss.YIELDED, now_ns)
         case Wait():

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.alarms import ALARMS, AlarmSeverity, RaiseAlarm, make_alarm
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.status import Alarm
+from hbcore.config.mounts import is_writable_local_mount
 from hbcore.daemon.api import alarm_summary, replicas
 from hbcore.daemon.api.reasons import (
     build_reason_args,
@@ -263,6 +264,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     _add_blocker_alarm(state, group, inputs, now_ns, alarm)
     _add_unknown_state_alarm(state, group, inputs, now_ns, alarm)
     _add_failure_alarms(state, group, inputs, now_ns, alarm)
+    _add_stray_copy_alarm(state, group, now_ns, alarm)
     _add_resource_alarms(state, group, alarm)
     _add_slow_start_alarm(state, group, now_ns, alarm)
     if devices := ", ".join(group.environment.no_carrier):
@@ -364,13 +366,23 @@ def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: 
         alarm(code, name, group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
 
 
+def _add_stray_copy_alarm(state: EngineState, group: Group, now_ns: int, alarm: RaiseAlarm) -> None:
+    """Raise an alarm for stray copies. It is critical for a disk that another node uses, which may now be damaged."""
+    names = group.lifecycle.stray_copies
+    if not names:
+        return
+    definition = group.definition
+    has_disk = any(resource.name in names and is_writable_local_mount(resource) for resource in definition.resources)
+    is_critical = has_disk and definition.claims_disks and state.active_nodes(group, now_ns)
+    severity: AlarmSeverity = "critical" if is_critical else "warning"
+    args = {"group": definition.display_name, "node": state.node_name, "resources": abbreviate_names(names)}
+    alarm("alarm-stray-copy", group.name, group.lifecycle.stray_since_ns, severity, **args)
+
+
 def _add_resource_alarms(state: EngineState, group: Group, alarm: RaiseAlarm) -> None:
     """Raise the alarms for status results that contradict what should run on this node."""
     lifecycle = group.lifecycle
     args = {"group": group.definition.display_name, "node": state.node_name}
-    if lifecycle.stray_copies:
-        names = abbreviate_names(lifecycle.stray_copies)
-        alarm("alarm-stray-copy", group.name, lifecycle.stray_since_ns, resources=names, **args)
     for finding, code in (
         (MonitorFinding.FAILED, "alarm-failure-ignored"),
         (MonitorFinding.UNUSABLE, "status-unusable"),

@@ -758,6 +758,20 @@ def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: Clust
     assert c.problems(c.second) == {}
 
 
+@pytest.mark.system
+@pytest.mark.parametrize("is_found_at_startup", [False, True])
+def test_stray_mount_of_a_disk_in_use_stays_critical(config: ClusterConfig, is_found_at_startup: bool) -> None:
+    address, disk, database = config.groups[0].resources
+    mount = replace(disk, agent="script", kind="Filesystem", args=("/dev/vg/db", "/srv", "ext4"))
+    c = boot_cluster(with_resources(config, address, mount, database))
+    c.second.kernel.services.add(DISK)
+    if is_found_at_startup:
+        restart_hbcored(c.second)
+    c.run(60)
+    assert c.operations == ["node2 stop disk"]
+    assert c.problems(c.second) == {"alarm-stray-copy": "critical"}
+
+
 @pytest.mark.parametrize("status", [OperationOutcome.RUNNING, OperationOutcome.FAILED])
 def test_status_that_is_not_stopped_after_a_stop_only_warns(config: ClusterConfig, status: OperationOutcome) -> None:
     c = boot_cluster(config)
