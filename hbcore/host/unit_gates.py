@@ -8,18 +8,15 @@ needs no reload of systemd. Functions that change files raise OSError on failure
 from __future__ import annotations
 
 import contextlib
-import os
 import re
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Set
 from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.config.mounts import find_mount_point, parse_fstab
 from hbcore.host.procfs import list_directory, read_text
 from hbcore.host.services import SystemdUnit, reload_systemd
 from hbcore.host.storage import atomic_file
-from hbcore.model.config import GroupDef, Resource
 from hbcore.paths import DEFAULT_RUNTIME_DIR
 
 UNIT_DIR = Path("/etc/systemd/system")
@@ -42,79 +39,6 @@ class UnitGate(Struct, frozen=True):
     needs_permit: bool
     mount_points: frozenset[str] = frozenset()
     skips_unit: bool = False  # instead of failing it, which for an entry of fstab could end a boot in emergency mode
-
-
-_NO_GATE = UnitGate(needs_permit=False)
-
-
-# -- Planning ----------------------------------------------------------------------------------------------------------
-
-
-def plan_gates(groups: Sequence[GroupDef], units: Mapping[Resource, str]) -> dict[str, UnitGate]:
-    """Return the gate of each unit that has one.
-
-    A service in several groups, or in two definitions of one group, gets only what all of them require.
-
-    Args:
-        groups: The definitions under which resources may run on this node.
-        units: The result of `hbcore.agents.lookup.map_units` for them.
-    """
-    by_service: dict[tuple[str, ...], UnitGate] = {}
-    for group in groups:
-        mount_points = _list_primary_mounts(group, groups)
-        for resource in (*group.resources, *group.disabled):
-            gate = _NO_GATE
-            if group.exclusive and not resource.policy.per_node:
-                gate = UnitGate(resource.agent == "systemd", frozenset(mount_points))
-            other = by_service.get(resource.service_id, gate)
-            needs_permit = gate.needs_permit and other.needs_permit
-            by_service[resource.service_id] = UnitGate(needs_permit, gate.mount_points & other.mount_points)
-            if directory := find_mount_point(resource):
-                mount_points.add(directory)
-    # The arguments of an init script may select one instance, whereas its unit stands for all of them.
-    gates = {unit: by_service[resource.service_id] for resource, unit in units.items() if not resource.args}
-    return {unit: gate for unit, gate in gates.items() if gate != _NO_GATE}
-
-
-def plan_fstab_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGate]:
-    """Return the gates that keep systemd from checking and mounting the file systems of exclusive groups.
-
-    RequiresMountsFor= pulls in an entry of fstab despite `noauto`, and before the unit's own assertions are tested.
-    """
-    directories = set()
-    managed_units = set()
-    for group in groups:
-        for resource in (*group.resources, *group.disabled):
-            if resource.agent == "systemd":
-                managed_units.add(resource.kind)
-            if group.exclusive and not resource.policy.per_node:
-                directories.add(find_mount_point(resource))
-    gates = {}
-    for entry in parse_fstab(fstab):
-        if entry.directory in directories:
-            gate = UnitGate(needs_permit=False, mount_points=frozenset({entry.directory}), skips_unit=True)
-            gates[f"{_escape_path(entry.directory)}.mount"] = gate
-            if entry.path and entry.is_checked:
-                gates[f"systemd-fsck@{_escape_path(entry.path)}.service"] = gate
-    return {unit: gate for unit, gate in gates.items() if unit not in managed_units}
-
-
-def _list_primary_mounts(group: GroupDef, groups: Sequence[GroupDef]) -> set[str]:
-    """Return the mount points of the group's ordered primaries, direct or not, that all their definitions have."""
-    if not group.ordered_primary:
-        return set()
-    others = [other for other in groups if other.name != group.name]  # an edit may reverse the order
-    by_definition = [
-        {*map(find_mount_point, (*primary.resources, *primary.disabled)), *_list_primary_mounts(primary, others)}
-        for primary in {other for other in others if other.name == group.ordered_primary}
-    ]
-    return set.intersection(*by_definition) - {""} if by_definition else set()
-
-
-def _escape_path(path: str) -> str:
-    """Return an absolute path as it appears in a unit name (systemd.unit(5), "String Escaping")."""
-    escaped = re.sub(rb"^\.|[^\w:./]", lambda match: b"\\x%02x" % ord(match[0]), os.fsencode(path.strip("/")))
-    return escaped.decode().replace("/", "-")
 
 
 def render_gate(unit: str, gate: UnitGate) -> str:

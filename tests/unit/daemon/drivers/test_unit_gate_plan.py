@@ -5,7 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.config.parsers.haresources import parse_unit
-from hbcore.host.unit_gates import UnitGate, plan_fstab_gates, plan_gates, render_gate
+from hbcore.daemon.drivers.unit_gate_plan import plan_fstab_gates, plan_gates
+from hbcore.host.unit_gates import UnitGate, render_gate
 from hbcore.model.config import GroupDef, Resource, ResourcePolicy
 
 UNIT = "mariadb.service"
