@@ -198,6 +198,8 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND and reconcile.may_duplicate_address(state, group, now_ns):
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.CONFIG_DIFFERS)  # so that another node can start it
         return
+    if group.phase is GroupPhase.IDLE and not delayed_takeover.may_begin_start(state, group, now_ns):
+        return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
     if not allowed or not (
@@ -413,7 +415,7 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         group.ownership.record_pass_on(now_ns)
         if state.constraint_index.has_rivals(group.name) and eligibility.is_eligible(state, group, now_ns):
             group.ownership.declined_start = True
-        delayed_takeover.end_reservation(state, group, now_ns)
+        delayed_takeover.end_reservation(state, group, reason, now_ns)
         _release(state, group, now_ns)
         group.log.add("handed-over", kind="move", to=node, why=reason)
 
@@ -576,8 +578,7 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
         has_successor or reason in FINAL_LOSSES or state.membership.leaving
     )
     if group.is_owner and (release_due or not select_policy(state).OWNS_STOPPED_GROUPS):
-        if reason not in tuple(OwnershipLoss):
-            delayed_takeover.end_reservation(state, group, now_ns)
+        delayed_takeover.end_reservation(state, group, reason, now_ns)
         _release(state, group, now_ns)
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES, Override
 from hbcore.sim import faults
+from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.majority_scenario import run_majority_plan
 from tests.sim.scenarios import random_cluster
@@ -19,6 +20,7 @@ from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices,
 
 WEB = "httpd0"
 DATABASE = "mysqld0"
+FAILS_TO_START = AgentBehavior(failing=frozenset({"start"}))
 TOPOLOGIES = {"pair": (2, 0), "witness": (3, 1), "three": (3, 0)}  # nodes, and witnesses among them
 BOOT_ORDERS = [(name, order) for name, (nodes, _) in TOPOLOGIES.items() for order in permutations(range(1, nodes + 1))]
 
@@ -86,6 +88,66 @@ def test_group_of_a_missing_owner_waits_for_a_command(topology: str, group: str)
     assert sim.node(3).run_command("group-start", "", group) == ""
     sim.run(5)
     assert sim.owners(group) == ["node1"]
+
+
+def reboot_with_agent(topology: str, agent: AgentBehavior, *, is_blackout: bool = True) -> MajoritySim:
+    """Return a cluster whose owner, node2, is back from a power loss with that agent for its database."""
+    sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)
+    sim.node(2).power_off()
+    if is_blackout:
+        black_out(sim)
+    sim.run(2)
+    sim.node(2).agents[DATABASE, "mysqld"] = agent
+    for machine in sim.world.machines:
+        if not machine.powered:
+            machine.boot()
+    sim.run(5)
+    return sim
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("is_blackout", [True, pytest.param(False, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("topology", ["pair", "witness"])
+def test_failed_start_after_a_power_loss_is_retried_on_the_owner(topology: str, is_blackout: bool) -> None:
+    sim = reboot_with_agent(topology, FAILS_TO_START, is_blackout=is_blackout)
+    assert sim.owners(DATABASE) == []
+    sim.node(2).agents.clear()
+    sim.run(12)
+    assert sim.owners(DATABASE) == ["node2"]
+    sim.node(2).request_shutdown()
+    sim.run(3)
+    assert sim.owners(DATABASE) == ["node1"], "once it has served, it moves as usual"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("agent", [FAILS_TO_START, AgentBehavior(is_missing=True)], ids=["fails", "missing"])
+@pytest.mark.parametrize("topology", ["pair", pytest.param("three", marks=pytest.mark.slow)])
+def test_owner_that_cannot_start_after_a_blackout_is_replaced_by_command(topology: str, agent: AgentBehavior) -> None:
+    sim = reboot_with_agent(topology, agent)
+    assert sim.owners(DATABASE) == []
+    assert sim.node(1).run_command("group-start", "", DATABASE) == ""
+    sim.run(3)
+    assert sim.owners(DATABASE) == ["node1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", ["pair", "witness"])
+def test_standby_interrupts_a_crash_recovery(topology: str) -> None:
+    sim = reboot_with_agent(topology, AgentBehavior(start_ns=50 * SECOND))
+    assert sim.node(1).run_command("standby", "node2") == ""
+    sim.run(7)
+    assert sim.owners(DATABASE) == ["node1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", ["pair", "witness"])
+def test_planned_move_returns_if_the_start_fails(topology: str) -> None:
+    sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)
+    sim.node(1).agents[DATABASE, "mysqld"] = FAILS_TO_START
+    assert sim.node(2).run_command("group-move", "node1", DATABASE) == ""
+    sim.run(5)
+    assert sim.checker.counts["start-failed"]
+    assert sim.owners(DATABASE) == ["node2"]
 
 
 @pytest.mark.system

@@ -8,6 +8,9 @@ group, so it survives restarts and reaches nodes that join later. Its author tel
 - Another node writes it once the owner is lost. A delay counts from then.
 - An operator writes it with `hbctl group start`, which approves the takeover.
 
+An owner that returns from a loss may have data that no other node has. With manual failover, it keeps the reservation
+until the group has served again, also in a pair.
+
 With voting, a node relies on its copy only while a majority reports the same overrides (docs/decisions/0021).
 """
 
@@ -15,16 +18,19 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.lifecycle import GroupPhase, OwnershipLoss
 from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from hbcore.model.heartbeat import GroupReport, GroupRunState, Override, OwnershipState
 
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
 CONFIRM_LOSS_DEADTIMES = 2
+RECOVERY = "recovery"  # `Override.reason` of a reservation that its node has renewed without having given the group up
+OPERATOR_MOVES = (Blocker.STANDBY_HERE, "pinned")  # the reasons for a stop by which an operator moves a group
 
 
 def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
@@ -59,7 +65,8 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
     if find_awaited_owner(state, group, now_ns) or not _is_backed_by_majority(state, group, now_ns):
         return False
     if not _has_reserved(state, group, since_s=state.unix_s(group.election.since_ns)):
-        _reserve(state, group, state.node_name, now_ns)
+        reason = RECOVERY if _is_still_reserved(state, group) else ""
+        _reserve(state, group, state.node_name, now_ns, reason)
         return False
     copies = sum(not report.reservation_unsaved for report in _list_agreeing_reports(state, group, now_ns))
     if not is_reservation_unsaved(state, group):
@@ -67,8 +74,27 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
     return copies >= state.majority
 
 
-def end_reservation(state: EngineState, group: Group, now_ns: int) -> None:
-    """Let any node start a stopped group that this node gives up of its own accord."""
+def reserve_after_crash(state: EngineState, group: Group, now_ns: int) -> None:
+    """In a pair, reserve a group with manual failover that this node owned when its machine went down."""
+    if state.uses_majority or group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
+        return
+    if _get_reservation(state, group) or not state.is_enabled(group.name):
+        return
+    ended = state.overrides.get(RESERVED_OVERRIDE, group.name)
+    version = ended.version + 1 if ended else 1  # the lowest, so that a takeover approved meanwhile outranks it
+    node = state.node_name
+    state.overrides.merge([Override(RESERVED_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
+
+
+def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True unless the group may be reserved for another node. In a pair, a release can arrive before a reservation."""
+    return is_reservation_current(state, group, now_ns) and not find_awaited_owner(state, group, now_ns)
+
+
+def end_reservation(state: EngineState, group: Group, reason: str, now_ns: int) -> None:
+    """Let any node start a stopped group, if `reason` means that this node gives it up of its own accord."""
+    if reason in tuple(OwnershipLoss) or (_awaits_recovery(state, group) and reason not in OPERATOR_MOVES):
+        return
     if state.overrides.value(RESERVED_OVERRIDE, group.name) == state.node_name:
         state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
 
@@ -85,10 +111,27 @@ def _update_as_owner(state: EngineState, group: Group, now_ns: int) -> None:
 
     Only the owner removes one. Another node may merely lack the version that has made the failover manual.
     """
+    awaits_recovery = _awaits_recovery(state, group)
+    if awaits_recovery and not group.lifecycle.is_serving:
+        return
     if not state.uses_majority or not group.definition.takeover_delay_ns:
         state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
-    elif not _has_reserved(state, group) and _is_backed_by_majority(state, group, now_ns):
+    elif (awaits_recovery or not _has_reserved(state, group)) and _is_backed_by_majority(state, group, now_ns):
         _reserve(state, group, state.node_name, now_ns)
+
+
+def _awaits_recovery(state: EngineState, group: Group) -> bool:
+    """True if the group's failover is manual, and this node has lost it and not yet recorded that it serves again."""
+    reservation = _get_reservation(state, group)
+    if reservation is None or group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
+        return False
+    return _is_still_reserved(state, group) and (not state.uses_majority or reservation.reason == RECOVERY)
+
+
+def _is_still_reserved(state: EngineState, group: Group) -> bool:
+    """True if the group is reserved for this node as its last owner, and not by an operator."""
+    reservation = _get_reservation(state, group)
+    return reservation is not None and reservation.value == state.node_name and reservation.by in state.config.nodes
 
 
 def _has_reserved(state: EngineState, group: Group, since_s: int = 0) -> bool:
@@ -99,17 +142,23 @@ def _has_reserved(state: EngineState, group: Group, since_s: int = 0) -> bool:
     return reservation.value == reservation.by == state.node_name and reservation.at_s >= since_s
 
 
-def _reserve(state: EngineState, group: Group, node: str, now_ns: int) -> None:
-    state.overrides.put(RESERVED_OVERRIDE, group.name, node, now_s=state.unix_s(now_ns), by=state.node_name)
+def _reserve(state: EngineState, group: Group, node: str, now_ns: int, reason: str = "") -> None:
+    now_s = state.unix_s(now_ns)
+    state.overrides.put(RESERVED_OVERRIDE, group.name, node, now_s=now_s, by=state.node_name, reason=reason)
 
 
 # -- Agreement of a majority -------------------------------------------------------------------------------------------
 
 
 def is_reservation_current(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node cannot have missed a reservation that a majority has stored, or the group needs none."""
-    if not state.uses_majority or not group.definition.takeover_delay_ns:
+    """True if this node cannot have missed a reservation that a majority has stored, or the group needs none.
+
+    In a pair, it must have the overrides of a peer that is in contact.
+    """
+    if not group.definition.takeover_delay_ns:
         return True
+    if not state.uses_majority:
+        return state.has_same_overrides(now_ns)
     return 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
 
 
@@ -191,9 +240,12 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
 def _is_takeover_delayed(state: EngineState, group: Group, owner: str, now_ns: int) -> bool:
     """True unless `owner`, for which the group is reserved, is live and holds it, so that it could hand it over."""
     peer = state.peers.get(owner)
-    if not state.uses_majority or peer is None or peer.state(now_ns) not in REACHABLE_STATES:
+    if peer is None or peer.state(now_ns) not in REACHABLE_STATES:
         return True
     report = peer.group_report(group.wire_id)
+    if not state.uses_majority:  # a node of a pair also holds a group that it cannot start
+        is_active = report is not None and report.state in ACTIVE_STATES
+        return group.is_owner or not is_active or peer.state(now_ns) is not PeerState.TWO_WAY
     if report is not None and report.ownership is OwnershipState.HOLDS:
         return False
     is_acquiring = report is None or report.ownership is OwnershipState.CLAIMS or report.state is GroupRunState.UNKNOWN

@@ -268,6 +268,22 @@ def test_manual_failover_of_a_dependent_holds_if_its_primary_is_lost() -> None:
     assert sorted(changes + sim.run(20)) == ["+disk@node2", *STOPS]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_returning_owner_does_not_send_a_manual_dependent_after_its_primary(topology: tuple[int, int]) -> None:
+    sim = Chain(topology, exclusive=())
+    disk, db, app = sim.config.groups
+    sim.edit(replace(disk, failback=False), replace(db, takeover_delay_ns=MANUAL_TAKEOVER), app)
+    assert sim.run(4) == []
+    sim.owner.power_off()
+    assert sim.run() == ["+disk@node2"]
+    sim.owner.can_boot = True
+    sim.owner.boot()
+    assert sim.run() == []
+    assert sim.standby.run_command("group-start", "", DB) == ""
+    assert sim.run(10) == ["+db@node2", "+app@node2"]
+
+
 def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
     sim.command(CommandVerb.MAINTENANCE_ON, APP)
     assert sim.run(5) == []
