@@ -179,6 +179,7 @@ class GroupRecord(Struct, frozen=True):
 
     definition: GroupDef
     resources: tuple[ResourceRecord, ...]
+    primaries: tuple[str, ...] = ()  # the groups before which it stops, even if the configuration has lost them
 
 
 class WriteRecord(Struct, frozen=True, tag="write-record"):

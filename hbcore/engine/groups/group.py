@@ -340,7 +340,7 @@ class Group:
 
     def take_changed_record(self) -> GroupRecord | None:
         """Return the record of the resources that may be running, if it has changed since the last call."""
-        record = GroupRecord(self.definition, self.lifecycle.records)
+        record = GroupRecord(self.definition, self.lifecycle.records, self.primaries)
         current = record if record.resources else None
         if current == self.written_record:
             return None
@@ -373,6 +373,7 @@ class Group:
             self.hooks.restore(stored, hooks, self.log, resumed=resumed)
         if record is not None:
             self.written_record = record
+            self.primaries = record.primaries
             self.lifecycle.restore_records(record.resources)
         for replica in self.replicas:
             # A peer that is still connected may be reconfigured while hbcored is stopped here (safety.md 13).

@@ -203,6 +203,16 @@ def test_deleted_groups_keep_their_order(sim: Chain) -> None:
 
 
 @pytest.mark.system
+def test_order_of_deleted_groups_survives_daemon_restarts(sim: Chain) -> None:
+    sim.owner.agents[APP, "app"] = AgentBehavior(stop_ns=6 * SECOND)
+    for machine in sim.world.machines:
+        assert machine.hot_restart(replace(sim.config, groups=(), version=ConfigVersion(2))) == ""
+    assert sim.run(4) == []
+    sim.owner.kill_daemon()
+    assert sim.run() == STOPS
+
+
+@pytest.mark.system
 def test_dependents_stay_stopped_while_the_storage_is_disabled(sim: Chain) -> None:
     disk, db, app = sim.config.groups
     disabled = replace(disk, resources=disk.resources[:1], disabled=disk.resources[1:])
