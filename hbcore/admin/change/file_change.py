@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, dependent_storage
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -50,7 +50,7 @@ def plan_file_change(
         restore: See `Changeset.restore`.
 
     Raises:
-        ControlError: See `changeset.prepare`.
+        ControlError: See `changeset.prepare` and `dependent_storage.require_kept`.
     """
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
@@ -70,6 +70,8 @@ def plan_file_change(
         return add_adoption(plan, context, draft).add_findings(findings)
 
     draft = msgspec.structs.replace(prepare(after, ha_cf), restore=restore)
+    if not draft.has_errors:
+        dependent_storage.require_kept(parse_draft(before), parse_draft(after))
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
         probe = pool.submit(_check_new_addresses, draft, context)
         draft = draft.add_forecast()

@@ -311,10 +311,6 @@ class GroupFileEditor:
     def delete_group(self, group: int, *, keep_comments: bool) -> None:
         name = self.list_display_names()[group]
         references = [constraint for constraint in self.list_constraints() if constraint.other == name]
-        colocated = {item.group for item in references if item.kind == "runs-with"}
-        dependents = [item.group for item in references if item.kind == "starts-after" and item.group in colocated]
-        if dependents and any(resource.is_storage for resource in self.list_groups()[group].resources):
-            raise ControlError("group-storage-needed", group=name, dependent=dependents[0])
         for constraint in references:
             self.remove_constraint(constraint)
         with _refuse_unsafe_edit():

@@ -251,6 +251,8 @@ def test_dependent_has_one_primary_whose_storage_cannot_be_deleted(place: Path) 
     change(place, "group edit web --runs-with share --starts-after share")
     assert "constraint-one-primary" in str(hbctl(place, "constraint add web runs-with dns")[1])
     assert hbctl(place, "group delete share")[1]["error"]["code"] == "group-storage-needed"
+    assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "group-storage-needed"
+    change(place, "resource disable Filesystem")
     change(place, "group edit web --runs-with dns")
     change(place, "group delete share")
 

@@ -1,0 +1,42 @@
+"""Refuse a change after which an ordered dependent would start again without its storage (docs/decisions/0057)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hbcore.api.errors import ControlError
+from hbcore.model.config import ClusterConfig, GroupDef
+
+
+def require_kept(old: ClusterConfig, new: ClusterConfig) -> None:
+    """Check that no group loses storage because a primary, or one of its resources, is deleted.
+
+    Storage may be edited, disabled or moved within a chain. Removing only a constraint is allowed too.
+
+    Raises:
+        ControlError: A group would lose storage.
+    """
+    before = {group.name: group for group in old.groups}
+    after = {group.name: group for group in new.groups}
+    for name in filter(after.__contains__, before):
+        dependent, *primaries = _list_chain(before, name)
+        if not _count_storage(*primaries):
+            continue
+        if _count_storage(*_list_chain(after, name)) >= _count_storage(dependent, *primaries):
+            continue
+        for primary in primaries:
+            if primary.name not in after or _count_storage(after[primary.name]) < _count_storage(primary):
+                raise ControlError("group-storage-needed", group=primary.display_name, dependent=dependent.display_name)
+
+
+def _list_chain(groups: Mapping[str, GroupDef], name: str) -> list[GroupDef]:
+    """Return the named group, followed by its direct and indirect primaries."""
+    chain: dict[str, GroupDef] = {}
+    while name in groups and name not in chain:
+        chain[name] = groups[name]
+        name = groups[name].ordered_primary
+    return list(chain.values())
+
+
+def _count_storage(*groups: GroupDef) -> int:
+    return sum(resource.is_storage for group in groups for resource in (*group.resources, *group.disabled))
