@@ -18,7 +18,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase, OwnershipLoss
 from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
@@ -30,7 +29,6 @@ from hbcore.model.heartbeat import GroupReport, GroupRunState, Override, Ownersh
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
 CONFIRM_LOSS_DEADTIMES = 2
 RECOVERY = "recovery"  # `Override.reason` of a reservation that its node has renewed without having given the group up
-OPERATOR_MOVES = (Blocker.STANDBY_HERE, "pinned")  # the reasons for a stop by which an operator moves a group
 
 
 def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
@@ -93,7 +91,8 @@ def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def end_reservation(state: EngineState, group: Group, reason: str, now_ns: int) -> None:
     """Let any node start a stopped group, if `reason` means that this node gives it up of its own accord."""
-    if reason in tuple(OwnershipLoss) or (_awaits_recovery(state, group) and reason not in OPERATOR_MOVES):
+    is_requested = reason == "pinned" or state.is_standby(state.node_name)
+    if reason in tuple(OwnershipLoss) or (awaits_recovery(state, group) and not is_requested):
         return
     if state.overrides.value(RESERVED_OVERRIDE, group.name) == state.node_name:
         state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
@@ -111,21 +110,22 @@ def _update_as_owner(state: EngineState, group: Group, now_ns: int) -> None:
 
     Only the owner removes one. Another node may merely lack the version that has made the failover manual.
     """
-    awaits_recovery = _awaits_recovery(state, group)
-    if awaits_recovery and not group.lifecycle.is_serving:
+    is_recovering = awaits_recovery(state, group)
+    if is_recovering and not group.lifecycle.is_serving:
         return
     if not state.uses_majority or not group.definition.takeover_delay_ns:
         state.overrides.withdraw(RESERVED_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
-    elif (awaits_recovery or not _has_reserved(state, group)) and _is_backed_by_majority(state, group, now_ns):
+    elif (is_recovering or not _has_reserved(state, group)) and _is_backed_by_majority(state, group, now_ns):
         _reserve(state, group, state.node_name, now_ns)
 
 
-def _awaits_recovery(state: EngineState, group: Group) -> bool:
+def awaits_recovery(state: EngineState, group: Group) -> bool:
     """True if the group's failover is manual, and this node has lost it and not yet recorded that it serves again."""
     reservation = _get_reservation(state, group)
     if reservation is None or group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
         return False
-    return _is_still_reserved(state, group) and (not state.uses_majority or reservation.reason == RECOVERY)
+    is_ordinary_start = state.uses_majority and group.is_owner and reservation.reason != RECOVERY
+    return _is_still_reserved(state, group) and not is_ordinary_start
 
 
 def _is_still_reserved(state: EngineState, group: Group) -> bool:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import health
+from hbcore.engine.policy import delayed_takeover, health
 from hbcore.engine.state import EngineState
 from hbcore.model.config import AllFail
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, OwnershipState
@@ -76,8 +76,8 @@ def estimate_losses(
     if not dependents:
         return {}
     requested = state.pinned_node(group.name) if state.is_move_pending(group) else ""
-    if any(state.maintenance_of(other.name) or state.blocked_nodes(other) for other in dependents):
-        # That group cannot follow, so any automatic move would leave it behind.
+    if any(_cannot_follow(state, other, location) for other in dependents):
+        # Any automatic move would leave that group behind.
         allowed = (location, requested) if location else group.definition.prefer
         return {node: DependentLoss(0 if node in allowed else 1, 0) for node in group.definition.prefer}
     losses = {}
@@ -129,6 +129,12 @@ def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) 
         if now_ns - max(other.fault_since_ns, ready_ns) >= state.lease.grace_ns:
             return True
     return False
+
+
+def _cannot_follow(state: EngineState, group: Group, location: str) -> bool:
+    if location == state.node_name and delayed_takeover.awaits_recovery(state, group):
+        return True
+    return bool(state.maintenance_of(group.name) or state.blocked_nodes(group))
 
 
 def _count_lost(state: EngineState, barred: list[Group]) -> int:

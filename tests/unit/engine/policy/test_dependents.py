@@ -294,6 +294,22 @@ def test_returning_owner_does_not_send_a_manual_dependent_after_its_primary(topo
     assert sim.run(10) == ["+db@node2", "+app@node2"]
 
 
+@pytest.mark.slow
+def test_primary_stays_while_a_manual_dependent_retries_after_a_blackout(sim: Chain) -> None:
+    sim.edit(*(replace(group, takeover_delay_ns=MANUAL_TAKEOVER) for group in sim.config.groups))
+    assert sim.run(4) == []
+    sim.owner.agents[DB, "db"] = AgentBehavior(failing=frozenset({"start"}))
+    for machine in sim.world.machines:
+        machine.power_off()
+        machine.can_boot = True
+        machine.boot()
+    assert sim.run(25) == ["+disk@node1"]
+    sim.owner.agents.clear()
+    assert sorted(sim.run(30)) == ["+app@node1", "+db@node1"]
+    sim.command(CommandVerb.STANDBY, node="node1")
+    assert sim.run(15)[3:] == starts("node2")
+
+
 def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
     sim.command(CommandVerb.MAINTENANCE_ON, APP)
     assert sim.run(5) == []
