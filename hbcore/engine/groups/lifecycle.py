@@ -663,6 +663,7 @@ class GroupLifecycle:
                     self._fail_start(now_ns, entry)
             entry.long_start_since_ns = 0
             self._count_check_failure(now_ns, entry)
+            self._begin_uptime(now_ns)
 
     @property
     def failure_timeout_ns(self) -> int:
@@ -803,15 +804,21 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.RUNNING, now_ns)
         self.failed = self.failed_earlier = self.failed_before_restart = False
         self.has_started = True
-        if not self.has_deferred and not self.up_since_ns:
-            self.up_since_ns = now_ns
-            self.log.add("group-started", kind="start")
+        self._begin_uptime(now_ns)
         for entry in self.running:
             if entry.is_settling:
                 entry.schedule_monitor(now_ns, 0)
             else:
                 entry.schedule_early_monitor(now_ns)
             self._count_check_failure(now_ns, entry)
+
+    def _begin_uptime(self, now_ns: int) -> None:
+        """Log the start, which ends the group's outage, unless a resource or its first passed check is still due."""
+        if self.up_since_ns or self.phase is not GroupPhase.RUNNING or self.needs_recovery:
+            return
+        if not any(entry.is_deferred or entry.awaits_check for entry in self.resources):
+            self.up_since_ns = now_ns
+            self.log.add("group-started", kind="start")
 
     def _start(self, entry: ResourceState, now_ns: int, op: int, not_after_ns: int) -> RunOperation:
         entry.set_state(ResourcePhase.STARTING, now_ns)

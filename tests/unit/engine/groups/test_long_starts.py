@@ -151,3 +151,21 @@ def test_first_passed_check_ends_the_allowance() -> None:
     c.owner.failing_checks.add(CHECK.name)
     c.run(5)
     assert (c.stops, c.counts["resource-failed"]) == (["node1"], 1)
+
+
+@pytest.mark.parametrize("remedy", ["passes", "corrected", "removed"])
+def test_start_is_logged_only_when_the_check_is_no_longer_awaited(remedy: str) -> None:
+    """That event ends the outage whose duration is reported."""
+    c = Recovery("check")
+    assert c.counts["group-started"] == 0
+    if remedy == "passes":
+        c.owner.failing_checks.clear()
+    else:
+        (group,) = c.owner.config.groups
+        address, database = group.resources
+        check = replace(CHECK, name="corrected") if remedy == "corrected" else None
+        group = replace(group, resources=(address, replace(database, check=check)))
+        for machine in c.world.machines:
+            assert machine.load_config(replace(machine.config, groups=(group,)))
+    c.run(6)
+    assert (c.summary, c.counts["group-started"], c.stops) == (("started", set()), 1, [])
