@@ -263,7 +263,8 @@ class _TriggerFinder:
             if is_managed and group.target_state == "started":
                 code = GROUP_PENDING if self._is_busy and group.state == "stopped" else problem.code
                 kind = ALARMS[code]
-                yield _Trigger(code, DOWN if kind.is_outage else WARNING, kind.delay_s or 0.0)
+                is_outage = kind.is_outage or group.interruption == "unplanned"
+                yield _Trigger(code, DOWN if is_outage else WARNING, kind.delay_s or 0.0)
 
 
 def _identify_fault(alarm: Alarm) -> str:

@@ -82,6 +82,13 @@ def test_local_recovery_is_critical(sim: MajoritySim, restarts_daemon: bool) -> 
     assert_critical_until_served(sim, "node1")
 
 
+def test_recovery_of_a_service_that_died_with_the_daemon_is_critical(sim: MajoritySim) -> None:
+    sim.node(1).kill_services()
+    sim.node(1).kill_daemon()
+    sim.run(2)
+    assert_critical_until_served(sim, "node1")
+
+
 def test_start_after_a_blackout_is_critical(sim: MajoritySim) -> None:
     for machine in sim.world.machines:
         machine.power_off()

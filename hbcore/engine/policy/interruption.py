@@ -12,11 +12,13 @@ from typing import Literal
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase, OwnershipLoss
+from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.policy import eligibility
 from hbcore.engine.policy.delayed_takeover import find_lost_owner
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.config import SECOND
+from hbcore.model.effects import RecordStage
 from hbcore.model.heartbeat import GroupRunState
 
 # How long a group may be stopped everywhere in a planned move. This allows for an election on slow disks, and for
@@ -78,6 +80,9 @@ def _has_failed_here(group: Group) -> bool:
     if group.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED):
         reason, _ = lifecycle.stop_reason
         return lifecycle.failed or reason in FAULT_REASONS
+    if group.phase is GroupPhase.PROBING:  # a service has died while no daemon was monitoring it
+        started = (entry for entry in lifecycle.resources if entry.record is RecordStage.STARTED)
+        return any(entry.state is ResourcePhase.FAILED for entry in started)
     return lifecycle.needs_recovery or group.phase is GroupPhase.BLOCKED
 
 

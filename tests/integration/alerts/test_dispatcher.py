@@ -122,6 +122,14 @@ def test_lost_node_is_resolved_only_once_its_group_runs_or_is_notified(
     assert [(entry.key, entry.resolved) for _, entry in sent] == expected
 
 
+@pytest.mark.parametrize(("interruption", "level"), [("planned", WARNING), ("unplanned", DOWN)])
+def test_long_start_after_a_failure_is_notified_as_an_outage(interruption: str, level: int) -> None:
+    starting = status(BOTH_UP, group="starting")
+    groups = [msgspec.structs.replace(group, interruption=interruption) for group in starting.groups]
+    sent = IncidentCollector().observe(msgspec.structs.replace(starting, groups=groups), 400)
+    assert [entry.notified_level for _, entry in sent] == [level]
+
+
 def status_with_witness(*alarms: Alarm, on_witness: tuple[Alarm, ...] = ()) -> ClusterStatus:
     """Return node2's status in a cluster whose first node is a witness."""
     base = status({"arbiter": "two-way", "node2": "self", "node3": "two-way"}, *alarms)
