@@ -42,7 +42,9 @@ HBCORED_UNIT = "hbcored.service"
 HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
 PENDING_POLL_S = 0.2
 DEADLOCK_POLL_S = 1.0
+INTERRUPT_GRACE_S = 3.0  # from SIGTERM to SIGKILL for an interrupted start; well within the default stop allowance
 TIMEOUT_DROP_IN_NAME = "zz-hbcored-timeout.conf"  # drop-ins apply in alphabetical order
+SPARED_SUB_STATES = ("running", "stop", "stop-post")  # the start has completed after all, or a stop command runs
 
 NO_SUCH_UNIT = f"{SYSTEMD_NAME}.NoSuchUnit"
 SURVIVOR_CODES = ("unit-hangs", "unit-survives")  # systemd considers the unit stopped, but its service may be running
@@ -121,20 +123,17 @@ class SystemdDriver:
     async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
         """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.
 
-        systemd skips ExecStop= for such a unit (systemd.service(5)), and KillMode= may spare the service, as it does
-        for every init script. The remaining processes therefore get SIGTERM.
+        systemd skips ExecStop= for such a unit (systemd.service(5)). A unit that depends on that command therefore
+        gets half of the timeout to complete its start.
         """
         try:
             async with asyncio.timeout(timeout_s):
-                if await self._read_property(unit, "ActiveState") == "activating":
+                await self._await_oneshot_start(unit, timeout_s / 2)
+                if await self._is_activating(unit):
                     self._interrupted.add(unit)
                 if unit not in self._interrupted:
                     return None
-                await self._run_job("StopUnit", unit, "stop")
-                with contextlib.suppress(DBusError):  # it has no processes
-                    await self._call(MANAGER_PATH, MANAGER_INTERFACE, "KillUnit", "ssi", [unit, "all", signal.SIGTERM])
-                while await self._list_pids(unit):  # noqa: ASYNC110  (systemd sends no signal for that)
-                    await asyncio.sleep(PENDING_POLL_S)
+                await self._end_processes(unit, min(INTERRUPT_GRACE_S, timeout_s / 4))
         except TimeoutError:
             args = {"unit": unit, "operation": "stop", "action": "stop", "seconds": f"{timeout_s:g}"}
             return OperationOutcome.UNKNOWN, "unit-timeout", args
@@ -212,6 +211,45 @@ class SystemdDriver:
         if outcome is OperationOutcome.STOPPED:
             return job_result
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
+
+    async def _is_activating(self, unit: str) -> bool:
+        return bool(await self._read_property(unit, "ActiveState") == "activating")
+
+    async def _await_oneshot_start(self, unit: str, timeout_s: float) -> None:
+        """Wait while a oneshot service starts. Signals do not reach what it sets up, such as containers."""
+        if not unit.endswith(".service"):
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while await self._is_activating(unit):
+                    if await self._read_property(unit, "Type", "Service") != "oneshot":
+                        return
+                    await asyncio.sleep(PENDING_POLL_S)
+
+    async def _end_processes(self, unit: str, grace_s: float) -> None:
+        """Stop a unit, and kill the processes that remain after `grace_s`, unless its stop commands are running.
+
+        KillMode= may spare the service, as it does for every init script. MariaDB blocks SIGTERM until its crash
+        recovery has ended, and its unit has SendSIGKILL=no.
+        """
+        stop = asyncio.create_task(self._run_job("StopUnit", unit, "stop"))
+        deadline_s = time.monotonic() + grace_s
+        try:
+            await asyncio.wait((stop,), timeout=grace_s)
+            if stop.done():
+                await self._send_signal(unit, signal.SIGTERM)
+            while await self._list_pids(unit):
+                is_overdue = time.monotonic() >= deadline_s
+                if is_overdue and await self._read_property(unit, "SubState") not in SPARED_SUB_STATES:
+                    await self._send_signal(unit, signal.SIGKILL)
+                await asyncio.sleep(PENDING_POLL_S)
+            await stop
+        finally:
+            stop.cancel()
+
+    async def _send_signal(self, unit: str, signum: int) -> None:
+        with contextlib.suppress(DBusError):  # it has no processes
+            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "KillUnit", "ssi", [unit, "all", signum])
 
     async def _has_lost_stop_command(self, unit: str) -> bool:
         """True if a masked service is active but has exited, so that its stop would do nothing, and succeed.

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from tests.support.cluster.containers import VIP, Container
@@ -43,6 +45,24 @@ EOF
 install -D -m 644 /dev/stdin /run/systemd/system/apache2.service.d/delay.conf <<EOF
 [Service]
 ExecStopPost=sh -c 'until test -e /run/stopping; do sleep 0.2; done; touch /run/stopped'
+EOF
+systemctl daemon-reload
+"""
+# Each service hangs while it opens a FIFO. MariaDB and PostgreSQL then treat signals as in a crash recovery.
+STALL_STARTS = r"""set -e
+systemd-tmpfiles --create --prefix /run/mysqld --prefix /run/postgresql
+rm -rf /var/lib/mysql
+install -d -o mysql /var/lib/mysql
+runuser -u mysql mkfifo /var/lib/mysql/stall.so
+printf '[mariadbd]\nplugin-dir=/var/lib/mysql\nplugin-load=stall.so\n' >/etc/mysql/mariadb.conf.d/zz.cnf
+pg_createcluster "$(ls /usr/lib/postgresql)" stalled -d /var/lib/stalled -- --no-sync
+runuser -u postgres mkfifo /var/lib/stalled/backup_label
+cat >/etc/systemd/system/compose.service <<'EOF'
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'systemd-run --unit container tail -f /dev/null; sleep 15'
+ExecStop=systemctl stop container
 EOF
 systemctl daemon-reload
 """
@@ -95,6 +115,30 @@ def test_recovery_ends_with_a_stop_but_outlasts_the_unit_timeout_and_a_restart(s
     node1.run("rm /var/dirty")
     wait_started(node1)
     assert node1.run("systemctl show -P MainPID db").strip() == database
+
+
+@pytest.mark.slow
+@pytest.mark.needs("mariadbd", "pg_virtualenv")
+def test_stop_ends_the_start_of_stock_databases_and_of_a_oneshot_unit(servers: list[Container]) -> None:
+    node1, _ = servers
+    for server in servers:
+        server.run(STALL_STARTS)
+    version = node1.run("ls /usr/lib/postgresql").strip()
+    programs = {
+        "systemd:mariadb": "mariadbd",
+        f"systemd:postgresql@{version}-stalled": "postgres",
+        "systemd:compose": "tail",
+        "mariadb": "mariadbd",  # the init script
+    }
+    for resource, program in programs.items():
+        find_process = partial(node1.run, f"pgrep -x {program}", check=False)
+        node1.run(f"hbctl group add {VIP} {resource} --name main --exclusive true --prefer node1 --yes --no-wait")
+        until(find_process, TIMEOUT_S, 1)
+        node1.run("hbctl group stop main --yes")
+        assert not find_process(), resource
+        events = node1.run("hbctl events --json")
+        assert "start-failed" not in events and "stop-failed" not in events, resource
+        node1.run("hbctl group delete main --yes")
 
 
 @pytest.mark.system
