@@ -178,9 +178,12 @@ class EffectExecutor:
             detail = coded("record-unwritable", error=self._records.error)
             self._step(OperationFinished(run.op, OperationOutcome.FAILED, detail))
             return
+        self._release_check.prepare(run)
+        if detail := self._claims.find_start_error(run):
+            self._step(OperationFinished(run.op, OperationOutcome.FAILED, detail))
+            return
         self._operation_count += run.operation != "status"
         await self._claims.wait_released(run)
-        self._release_check.prepare(run)
         if run.is_long_start:
             self._long_starts[run.op] = clock.now_ns()
         result = await self._runner.run(

@@ -1,7 +1,7 @@
 """Let the kernel keep the disk of an exclusive group from being mounted on two nodes (docs/decisions/0060).
 
 `ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
-another node. Neither is a probe: the engine learns nothing from them except that a stop has failed.
+another node. Neither is a probe: the engine learns nothing from them except that an operation has failed.
 """
 
 from __future__ import annotations
@@ -207,6 +207,7 @@ class StandbyClaims:
         self._wanted: set[StandbyDisk] = set()
         self._claims: dict[StandbyDisk, DiskClaim] = {}  # a released one stays until its helper has exited
         self._busy: dict[StandbyDisk, BusyDisk] = {}
+        self._stale: dict[StandbyDisk, BusyDisk] = {}  # those that were busy when this node ceased to be a standby
 
     def list_busy(self) -> list[BusyDisk]:
         """Return the devices that are in use here while their group runs on another node."""
@@ -228,7 +229,8 @@ class StandbyClaims:
         wanted = {disk for name in self._groups for disk in self._iter_standby_disks(self._state.groups[name])}
         for disk in self._wanted - wanted:
             self._tasks.stop(repr(disk))
-            self._busy.pop(disk, None)
+            if busy := self._busy.pop(disk, None):
+                self._stale[disk] = busy
             if claim := self._claims.get(disk):
                 claim.release()
         for disk in wanted - self._wanted:
@@ -243,6 +245,20 @@ class StandbyClaims:
             if disk.group == run.group:
                 await claim.wait_released(HELPER_TIMEOUT_S)
         self._claims = {disk: claim for disk, claim in self._claims.items() if claim.is_active}
+
+    def find_start_error(self, run: RunOperation) -> str:
+        """Return a message if a start would reuse a mount that has missed another node's writes, or else "".
+
+        All mounts of a device share one cache, so the new one would corrupt the file system.
+        """
+        disk = StandbyDisk(run.group, get_protected_device(run.resource))
+        if run.operation != "start" or disk not in self._stale:
+            return ""
+        device = _resolve_device(disk.device)
+        if device is not None and run.group in self._groups and block_devices.is_mounted(device):
+            return coded("disk-stale-mount", device=disk.device, holder=self._stale[disk].holder)
+        del self._stale[disk]
+        return ""
 
     def _iter_standby_disks(self, group: Group) -> Iterator[StandbyDisk]:
         state = self._state

@@ -671,6 +671,8 @@ MESSAGES: dict[str, str] = {
     "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}. Release "
     "the disk, or the node may be fenced",
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
+    "disk-stale-mount": "{device} was mounted here while another node used it: {holder}. Unmount it, and check the "
+    "file system",
     "disk-holder-mount": "it is mounted on {directory}",
     "disk-holder-namespace": "it is mounted on {directory} in the mount namespace of process {pid} ({program})",
     "disk-holder-process": "process {pid} ({program}) has it open",

@@ -121,6 +121,22 @@ def test_claim_ends_in_maintenance_and_with_hbcored_and_an_existing_mount_is_cri
 
 
 @pytest.mark.slow
+def test_standby_with_a_stale_mount_does_not_start_the_group(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, _):
+        run_hbctl(c, "maintenance on")
+        assert c.run("node2", "mount", DISK, "/mnt").code == 0
+        run_hbctl(c, "maintenance off")
+        until(lambda: IN_USE in alarms(c, "node2"))
+        c.call_api("node1", "act", verb="standby", node="node1")
+        failure = wait_event(c, "node2", "start-failed")
+        wait_event(c, "node2", "group-stopped", after=failure["id"])
+        assert (c.starts(), c.fence_count()) == (["node1"], 0)
+        c.run("node2", "sh", "-c", f"umount /mnt; e2fsck -fy {DISK}")
+        run_hbctl(c, "group cleanup db")
+        c.wait_serving("node2")
+
+
+@pytest.mark.slow
 def test_lazily_unmounted_disk_blocks_the_move_even_after_a_crash_of_the_daemon(tmp_path: Path) -> None:
     with running_pair(tmp_path, fencing=False) as (c, disk):
         pid = start_job(c, "node1", "env -C /srv/data sleep 300")
