@@ -7,6 +7,7 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES, Override
 from hbcore.sim import faults
@@ -88,6 +89,22 @@ def test_group_of_a_missing_owner_waits_for_a_command(topology: str, group: str)
     assert sim.node(3).run_command("group-start", "", group) == ""
     sim.run(5)
     assert sim.owners(group) == ["node1"]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("group", [WEB, DATABASE])
+@pytest.mark.parametrize("topology", ["pair", pytest.param("witness", marks=pytest.mark.slow)])
+def test_preview_of_a_takeover_announces_its_fencing(topology: str, group: str) -> None:
+    sim = start_on_node2(topology, group, MANUAL_TAKEOVER)
+    sim.node(2).power_off()
+    sim.run(2)
+    survivor = sim.node(1)
+    assert survivor.engine is not None
+    plan = survivor.engine.plan(survivor.now, Command(CommandVerb.START, "", group))
+    assert survivor.run_command("group-start", "", group) == ""
+    sim.run(10)
+    announced = sum(step.code == "plan-fence-first" for step in plan.steps)
+    assert announced == sim.checker.counts["fenced"] == int(group == DATABASE)
 
 
 def reboot_with_agent(topology: str, agent: AgentBehavior, *, is_blackout: bool = True) -> MajoritySim:

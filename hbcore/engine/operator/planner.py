@@ -36,6 +36,7 @@ from hbcore.engine.operator.overrides import (
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, dependents, eligibility, forced_quorum, health, influence, replication
+from hbcore.engine.policy.delayed_takeover import find_awaited_owner
 from hbcore.engine.policy.placement import FAILBACK_DAMPED, FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.target_placement import (
     Assumptions,
@@ -778,9 +779,18 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
     if reason := eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS):
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     overrides = (start, ("reserved", group.name, node, 0))
-    return CommandPlan(
-        command, (PlanStep("start", group.name, node),), overrides=overrides, expected=((group.name, node),)
-    )
+    steps = (*_forecast_fencing(state, group, now_ns), PlanStep("start", group.name, node))
+    return CommandPlan(command, steps, overrides=overrides, expected=((group.name, node),))
+
+
+def _forecast_fencing(state: EngineState, group: Group, now_ns: int) -> Iterator[PlanStep]:
+    """Yield the fencing of the group's lost owner, which has waited for the approval of the takeover."""
+    owner = find_awaited_owner(state, group, now_ns)
+    if owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
+        return
+    peer = state.peers[owner]
+    if peer.state(now_ns) is PeerState.LOST and not state.is_known_off(peer):
+        yield PlanStep("mode", owner, owner, code="plan-fence-first", args=(("node", owner),))
 
 
 def _has_failed_locally(group: Group) -> bool:
