@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hbcore.admin import service
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.agents.lookup import AgentPaths, map_units
 from hbcore.api.errors import ControlError, make_message
@@ -41,8 +40,6 @@ def remove_gates() -> list[Message]:
     """
     node = get_local_node_name()
     try:
-        if enabled := [unit.name for unit in query_units(unit_gates.read_gates()).values() if unit.is_enabled]:
-            service.run_command("systemctl", "disable", "--", *enabled)
         kept = unit_gates.release_gates()
         if has_systemd():
             reload_systemd()

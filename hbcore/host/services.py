@@ -6,7 +6,9 @@ raises OSError if systemd does not answer. A host without systemd has no units.
 
 from __future__ import annotations
 
+import contextlib
 import errno
+import os
 import re
 import shlex
 import subprocess
@@ -19,10 +21,12 @@ from msgspec import Struct
 from hbcore.host.procfs import ROOT
 
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
+MAX_START_CONF_BYTES = 1 << 16  # it has one word and a few comments
 _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
 _PROPERTIES = (*_STATES, *_START_COMMANDS, *_REQUIREMENTS, "ExecStop", "Wants", "WantedBy", "ConsistsOf", "DropInPaths")
+_POSTGRESQL_INSTANCE = re.compile(r"postgresql@(?P<version>\d[\d.]*)-(?P<cluster>[\w.-]+)\.service")
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
 
@@ -80,6 +84,27 @@ def query_units(names: Iterable[str]) -> dict[str, SystemdUnit]:
 def reload_systemd() -> None:
     """Make systemd read the unit files again, and wait until it has."""
     _run_systemctl("daemon-reload")
+
+
+def disable_unit(name: str) -> None:
+    """Keep a unit from starting at boot. The caller reloads systemd."""
+    if is_enabled_at_boot(name):
+        _run_systemctl("disable", "--no-reload", "--", name)
+    if instance := _POSTGRESQL_INSTANCE.fullmatch(name):
+        _set_manual_start(Path("/etc/postgresql", instance["version"], instance["cluster"], "start.conf"))
+
+
+def _set_manual_start(path: Path) -> None:
+    """Keep Debian's postgresql.service from starting an instance, which it does even if that is disabled.
+
+    See pg_createcluster(1). The directory belongs to the database's user, so links are not followed.
+    """
+    with contextlib.suppress(FileNotFoundError), open(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b") as file:
+        text = file.read(MAX_START_CONF_BYTES)
+        file.seek(0)
+        file.write(re.sub(rb"(?m)^([ \t]*)auto\b", rb"\1manual", text))
+        file.flush()
+        os.fsync(file)
 
 
 def list_loaded_instances() -> list[str]:

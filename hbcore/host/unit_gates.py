@@ -15,7 +15,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.host.procfs import list_directory, read_text
-from hbcore.host.services import SystemdUnit, reload_systemd
+from hbcore.host.services import SystemdUnit, disable_unit, reload_systemd
 from hbcore.host.storage import atomic_file
 from hbcore.paths import DEFAULT_RUNTIME_DIR
 
@@ -62,7 +62,10 @@ def read_gates() -> dict[str, str]:
 
 
 def install_gates(gates: Mapping[str, UnitGate]) -> None:
-    """Make these the only gates on this host, and reload systemd if that is a change. This can block for seconds."""
+    """Make these the only gates on this host, and reload systemd if that is a change.
+
+    A unit that loses its gate is disabled. This can block for seconds.
+    """
     wanted = {unit: render_gate(unit, gate) for unit, gate in gates.items()}
     installed = read_gates()
     errors = []
@@ -85,8 +88,8 @@ def install_gates(gates: Mapping[str, UnitGate]) -> None:
 def release_gates() -> dict[str, Path]:
     """Remove all gates and permits, because hbcored no longer manages this host. The caller reloads systemd.
 
-    The assertions of mount points move to a drop-in of their own. Disabling a unit would not keep it from starting
-    without its disk: Debian's postgresql.service, for example, starts its disabled instances at boot.
+    The assertions of mount points move to a drop-in of their own. The units are disabled, but another unit could still
+    pull one in without its disk.
 
     Returns:
         That drop-in, for each unit that has received one.
@@ -117,6 +120,7 @@ def _replace_gate(unit: str, text: str | None) -> None:
         _write_drop_in(path, text)
         _build_path(unit, MOUNTS_NAME).unlink(missing_ok=True)
         return
+    disable_unit(unit)  # or else every node would start it at the next boot
     atomic_file.remove(path)
     with contextlib.suppress(OSError):  # it has other drop-ins
         path.parent.rmdir()

@@ -115,6 +115,15 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     assert node2.execute(f"systemctl start {unit}").returncode == 1
     assert not read_pid(node2, unit)
 
+    node2.run(f"systemctl enable {unit}")
+    run_hbctl(node1, "group delete pg")
+    until(lambda: not node2.path(f"/etc/systemd/system/{unit}.service.d").exists(), 60)
+    node2.shut_down()
+    node2.boot()
+    until(lambda: read_pid(node2, f"postgresql@{version}-local"), 60)
+    assert node2.run(f"systemctl show --value -p InactiveExitTimestampMonotonic {unit}") == "0\n"
+    node2.run(f"systemctl start {unit}")
+
 
 def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation) -> None:
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
