@@ -104,6 +104,15 @@ def test_clean_reboot_of_the_owner_is_not_critical(sim: MajoritySim) -> None:
     assert watch(sim, "node2") == {"warning"}
 
 
+def test_planned_move_is_critical_once_its_stop_has_failed(sim: MajoritySim) -> None:
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND, failing=frozenset({"stop"}))
+    assert sim.node(1).run_command("standby", "node1") == ""
+    sim.run(1)
+    assert ask_all(sim) == {"warning"}
+    sim.run(1.5)
+    assert ask_all(sim) == {"critical"}
+
+
 def test_requested_restart_is_not_critical(sim: MajoritySim) -> None:
     assert sim.node(1).run_command("group-restart", "", DB[0]) == ""
     sim.run(1)

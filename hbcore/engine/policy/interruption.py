@@ -79,7 +79,7 @@ def _has_failed_here(group: Group) -> bool:
     lifecycle = group.lifecycle
     if group.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED):
         reason, _ = lifecycle.stop_reason
-        return lifecycle.failed or reason in FAULT_REASONS
+        return lifecycle.failed or lifecycle.has_failed_stop or reason in FAULT_REASONS
     if group.phase is GroupPhase.PROBING:  # a service has died while no daemon was monitoring it
         started = (entry for entry in lifecycle.resources if entry.record is RecordStage.STARTED)
         return any(entry.state is ResourcePhase.FAILED for entry in started)
