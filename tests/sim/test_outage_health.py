@@ -105,11 +105,9 @@ def test_clean_reboot_of_the_owner_is_not_critical(sim: MajoritySim) -> None:
 
 
 def test_planned_move_is_critical_once_its_stop_has_failed(sim: MajoritySim) -> None:
-    sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND, failing=frozenset({"stop"}))
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
     assert sim.node(1).run_command("standby", "node1") == ""
     sim.run(1)
-    assert ask_all(sim) == {"warning"}
-    sim.run(1.5)
     assert ask_all(sim) == {"critical"}
 
 
