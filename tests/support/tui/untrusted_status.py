@@ -28,7 +28,17 @@ def prefix_strings(value: Any, text: str) -> Any:
 
 
 # Enumerations in the schema. The decoder rejects any other value.
-ENUM_FIELDS = {"level", "kind", "severity", "target_state", "source", "takeover", "maintenance", "monitor"}
+ENUM_FIELDS = {
+    "level",
+    "kind",
+    "severity",
+    "target_state",
+    "source",
+    "takeover",
+    "maintenance",
+    "monitor",
+    "interruption",
+}
 
 
 def hostile_status(text: str) -> ClusterStatus:
