@@ -40,7 +40,7 @@ until [ -S /run/hbcore/hbcore.sock ]; do sleep 0.1; done
 
 
 def configure(c: Cluster, nodes: Sequence[str]) -> None:
-    devices = "".join(f"  {node}: {{agent: fence_log}}\n" for node in nodes)
+    devices = "".join(f"  {node}: {{agent: fence_log, cuts_power: true}}\n" for node in nodes)
     for node in nodes:
         config = c.directory(node, "config")
         write_file(config / "ha.cf", f"mcast eth0 225.100.0.1 694 1 0\nnode {' '.join(nodes)}\nping 192.168.100.254\n")
