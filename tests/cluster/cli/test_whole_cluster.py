@@ -95,6 +95,7 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
         assert not read_reply(hbctl("cluster", "stop", "--all", "--json"))["changed"]
 
         for node in nodes:
+            assert c.run(node, "rm", "-f", "/etc/systemd").code == 0  # a link, which leads to the host's gates
             assert c.run(node, "mkdir", "-p", "/run/systemd/system").code == 0
         assert read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
         assert locate_groups(c) == {DB: "node1", APP: "node2"}

@@ -35,7 +35,7 @@ from tests.support.paths import ROOT
 GROUP = "drbddisk::r0"
 RESOURCE = "r0"
 PROGRAMS = ("linux.uml", "cc", "modprobe", "drbdadm", "mariadbd", "mkfs.ext4")
-DISKS_MB = {"data": 96, "metadata": 4, "state": 64}  # /dev/ubda, /dev/ubdb and /dev/ubdc
+DISKS_MB = {"data": 144, "metadata": 4, "state": 64}  # /dev/ubda, /dev/ubdb and /dev/ubdc
 
 GUIDE = (ROOT / "docs/guide/drbd.md").read_text()
 GUIDE_RESOURCES = next(line for line in GUIDE.splitlines() if line.startswith("node1 ")).replace("eth0", "vec0")
