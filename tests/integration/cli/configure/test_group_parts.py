@@ -109,6 +109,8 @@ def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "resource-in-groups"
     for device in "abc":
         change(place, f"resource remove Filesystem::/dev/{device}")
+    for group in ("web", "dns"):
+        change(place, f"group edit {group} --unfenced-disk ''")
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
