@@ -234,9 +234,10 @@ class Pinger:
             if request is None:
                 self.unmatched += 1
             else:
-                replies.append(
-                    PingReply(*request, parse_ancillary(ancillary).compute_arrival_ns(self._clock, self._floor_ns))
-                )
+                target, sent_ns = request
+                # The conversion reads two clocks, so a stall between them could date the reply before its request.
+                at_ns = parse_ancillary(ancillary).compute_arrival_ns(self._clock, max(self._floor_ns, sent_ns))
+                replies.append(PingReply(target, sent_ns, at_ns))
         return replies
 
     def _pop_request(self, packet: bytes, source: str) -> tuple[str, int] | None:
