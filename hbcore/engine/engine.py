@@ -222,8 +222,8 @@ class Engine:
             stored_group = stored_groups.get(name) or StoredGroup(name, cleared_ids=() if has_history else None)
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
-            if stored_group.assigned and name not in recorded and not resumed:
-                delayed_takeover.reserve_after_crash(state, group, now_ns)
+            if stored_group.assigned and name not in recorded and not resumed and not state.uses_majority:
+                delayed_takeover.reserve_as_last_owner(state, group, now_ns)
         clearance.note_servers(state, stored.config_version)
         reconcile.configure_groups(state, now_ns)
 

@@ -235,6 +235,26 @@ def test_running_group_is_protected_once_its_failover_becomes_manual(group: str)
     assert sim.owners(group) == ["node2"]
 
 
+@pytest.mark.system
+@pytest.mark.parametrize(("topology", "delay_ns"), [("pair", MANUAL_TAKEOVER), ("pair", 0), ("witness", 0)])
+def test_group_returns_to_an_owner_that_lost_power_in_maintenance(topology: str, delay_ns: int) -> None:
+    sim = start_on_node2(topology, DATABASE, delay_ns)
+    assert sim.node(1).run_command("maintenance-on", "", DATABASE) == ""
+    sim.run(1)
+    for machine in sim.world.machines:
+        assert machine.load_config(with_takeover_delay(sim.world.config))
+    sim.run(1)
+    sim.node(2).power_off()
+    boot(sim, 2)
+    sim.run(3)
+    assert sim.node(1).run_command("maintenance-off", "", DATABASE) == ""
+    sim.run(4)
+    assert sim.owners(DATABASE) == ["node2"]
+    sim.node(2).request_shutdown()
+    sim.run(3)
+    assert sim.owners(DATABASE) == ["node1"], "once it has served, it moves as usual"
+
+
 @pytest.mark.parametrize("is_blackout", [False, True])
 def test_delay_counts_from_the_loss_and_not_from_the_start(is_blackout: bool) -> None:
     sim = start_on_node2("three", WEB, 4 * SECOND)

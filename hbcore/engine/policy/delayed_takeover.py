@@ -72,9 +72,9 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
     return copies >= state.majority
 
 
-def reserve_after_crash(state: EngineState, group: Group, now_ns: int) -> None:
-    """In a pair, reserve a group with manual failover that this node owned when its machine went down."""
-    if state.uses_majority or group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
+def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
+    """Reserve a group with manual failover that this node owned until a crash of its machine or a maintenance."""
+    if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
         return
     if _get_reservation(state, group) or not state.is_enabled(group.name):
         return

@@ -18,7 +18,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
-from hbcore.engine.policy import dependents
+from hbcore.engine.policy import delayed_takeover, dependents
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -183,6 +183,8 @@ def _update_frozen(
             lifecycle.forget_states()
     if state.node_name not in (*state.servers, override.owner):
         lifecycle.skip_probe()
+    if override.owner == state.node_name and not override.ending:
+        delayed_takeover.reserve_as_last_owner(state, group, now_ns)
     may_end = override.ending and not state.membership.leaving and not find_exit_obstacle(state, group, now_ns)[0]
     instances = find_instances(state, group, now_ns) if may_end else []
     adopt = instances == [state.node_name] and not _may_check_rise(group, now_ns)
