@@ -193,12 +193,20 @@ def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> Non
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 40)
 
 
-def test_stop_longer_than_the_allowance_is_reported() -> None:
+def test_stop_longer_than_the_allowance_is_reported_until_fencing_is_added() -> None:
+    def has_alarm() -> bool:
+        status = status_of(sim.node(1))
+        assert status is not None
+        return any(alarm.code == "stop-slow" for alarm in status.alarms)
+
     sim = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
     sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
     assert sim.node(1).run_command("standby", "node1") == ""
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
     assert sim.checker.counts["stop-slow"] == 1
+    assert has_alarm()
+    assert sim.node(1).load_config(with_fence_devices(sim.world.config))
+    assert not has_alarm()
 
 
 @pytest.mark.system
