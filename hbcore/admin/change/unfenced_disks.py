@@ -15,8 +15,8 @@ from hbcore.model.config import MANUAL_TAKEOVER, ClusterConfig, GroupDef
 
 
 def find_errors(old: ClusterConfig, new: ClusterConfig) -> Iterator[ConfigFinding]:
-    """Yield an error for each unprotected disk that did not fail over automatically before the change."""
-    automatic = [group for group in old.groups if group.takeover_delay_ns != MANUAL_TAKEOVER]
+    """Yield an error for each unprotected disk that did not fail over automatically in a pair before the change."""
+    automatic = [group for group in old.groups if group.takeover_delay_ns != MANUAL_TAKEOVER and not old.uses_majority]
     known = {disk for group in automatic for disk in _iter_shared_disks(group)}
     for group in new.groups:
         for disk in list_unprotected(new, group):

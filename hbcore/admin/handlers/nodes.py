@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, unfenced_disks
 from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import Rollout
@@ -109,7 +109,10 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
             messages += [make_message("node-lost-during-change", node=node) for node in sorted(lost)]
         return ApplyResult(changed=True, version=version, messages=messages, details={"joined": False})
 
-    return ChangePlan(preview, apply)
+    plan = ChangePlan(preview, apply)
+    if not removed:
+        return plan
+    return plan.add_findings(list(unfenced_disks.find_errors(parse_draft(change.current), parse_draft(change.after))))
 
 
 def _explain_no_change(request: NodeRequest, change: _NodeListChange) -> ConfigFinding | None:

@@ -49,6 +49,17 @@ def test_disk_stays_protected_in_an_existing_group(tmp_path: Path) -> None:
     assert list_errors(pair, f"group edit {GROUP} --failover auto") == REFUSED
 
 
+@pytest.mark.parametrize("choice", ["--failover manual", "--unfenced-disk accept"])
+def test_removal_of_the_witness_needs_a_choice(tmp_path: Path, choice: str) -> None:
+    cluster = write_pair(tmp_path, DISK)
+    with (cluster / "ha.cf").open("a") as file:
+        file.write("node node3\n")
+    (cluster / "hbcore.yaml").write_text("schema: 1\nwitness: [node3]\n")
+    assert list_errors(cluster, "node remove node3 --local --yes") == REFUSED
+    assert list_errors(cluster, f"group edit {GROUP} {choice}") == []
+    assert list_errors(cluster, "node remove node3 --local --yes") == []
+
+
 def test_disk_from_heartbeats_files_can_be_edited_but_not_replaced(tmp_path: Path) -> None:
     pair = write_pair(tmp_path, DISK)
     assert list_errors(pair, f"group edit {GROUP} --set Filesystem {DISK}::noatime") == []
