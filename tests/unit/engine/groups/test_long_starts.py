@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
@@ -65,6 +66,13 @@ class Recovery(MajorityChecker):
     def run(self, seconds: float) -> None:
         self.world.run(seconds)
         assert self.violations == []
+
+    def set_check(self, check: CheckDef | None) -> None:
+        (group,) = self.owner.config.groups
+        address, database = group.resources
+        group = replace(group, resources=(address, replace(database, check=check)))
+        for machine in self.world.machines:
+            assert machine.load_config(replace(machine.config, groups=(group,)))
 
     @property
     def hosts(self) -> list[str]:
@@ -161,11 +169,18 @@ def test_start_is_logged_only_when_the_check_is_no_longer_awaited(remedy: str) -
     if remedy == "passes":
         c.owner.failing_checks.clear()
     else:
-        (group,) = c.owner.config.groups
-        address, database = group.resources
-        check = replace(CHECK, name="corrected") if remedy == "corrected" else None
-        group = replace(group, resources=(address, replace(database, check=check)))
-        for machine in c.world.machines:
-            assert machine.load_config(replace(machine.config, groups=(group,)))
+        c.set_check(replace(CHECK, name="corrected") if remedy == "corrected" else None)
     c.run(6)
     assert (c.summary, c.counts["group-started"], c.stops) == (("started", set()), 1, [])
+
+
+def test_mistyped_check_of_a_running_service_is_critical_until_it_is_removed() -> None:
+    c = Recovery("check")
+    c.set_check(None)
+    c.run(3)
+    c.set_check(CHECK)
+    c.run(6)
+    assert (evaluate_health(c.status).state, c.stops) == ("critical", ["node1"])
+    c.set_check(None)
+    c.run(1)
+    assert (evaluate_health(c.status).state, c.stops) == ("ok", ["node1"])
