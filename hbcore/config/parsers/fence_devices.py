@@ -49,6 +49,8 @@ DISK_AGENTS = (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS)
 # These only disconnect a node, so the "on" that follows would reconnect it while it is still writing.
 FABRIC_AGENTS = ("fence_brocade", "fence_cisco_mds", "fence_compute", "fence_ifmib", "fence_sanbox2")
 FABRIC_OPTIONS = ("network_fencing", "network-fencing")  # of fence_azure_arm(8)
+# The "off" of these succeeds without acting on the node.
+PASSIVE_AGENTS = ("fence_dummy", "fence_heuristics_ping", "fence_kdump")
 CUTS_POWER = "cuts_power"
 DEVICE_KEYS = ("agent", "action", "timeout", CUTS_POWER)  # all other keys are options of the agent
 ACTIONS = ("reboot", "off")
@@ -76,7 +78,7 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
 
 def needs_power_declaration(agent: str) -> bool:
     """True if the effect of the agent is not known, so that its devices need `cuts_power: true`."""
-    return agent not in (*POWER_AGENTS, *DISK_AGENTS, *FABRIC_AGENTS)
+    return agent not in (*POWER_AGENTS, *DISK_AGENTS, *FABRIC_AGENTS, *PASSIVE_AGENTS)
 
 
 def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
@@ -97,6 +99,8 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         return None
     if agent in FABRIC_AGENTS or entries.keys() & FABRIC_OPTIONS:
         report.error(line, "fencing-fabric", agent=agent)
+    elif agent in PASSIVE_AGENTS:
+        report.error(line, "fencing-passive", agent=agent)
     elif error := _find_declaration_error(agent, settings.get(CUTS_POWER)):
         report.error(line, error, agent=agent)
         return None

@@ -464,6 +464,8 @@ YAML = {
     "(/dev/disk/by-id/wwn-...)",
     "fencing-fabric": "{agent} would only disconnect the node, which could then write again once it is reconnected. "
     "Use a device that powers it off, or fence_scsi, fence_mpath or fence_sbd",
+    "fencing-passive": "{agent} does not power a node off. Use a device that does, or fence_scsi, fence_mpath or "
+    "fence_sbd",
     "fencing-undeclared": "{agent} is not known to power a node off. If its action `off` does, add `cuts_power=true` "
     "to the command, or `cuts_power: true` to the device in hbcore.yaml. Otherwise use another agent",
     "fencing-effect-known": "the effect of {agent} is known and cannot be changed: remove `cuts_power`",
