@@ -115,10 +115,12 @@ class UnitGateDriver:
 
         A unit that is starting may pull in later ones of its group, as nfs-server does with nfs-mountd.
         Maintenance permits a mount unit only on the owner, because a package upgrade on a standby may pull it in.
+        A standby that shuts down gives up its permits, because it could not revoke them when the maintenance ends.
         """
         maintenance = self._state.maintenance_of(group.name)
-        if group.frozen or maintenance is not None:
-            is_owner = maintenance is not None and maintenance.owner == self._state.node_name
+        is_owner = maintenance is not None and maintenance.owner == self._state.node_name
+        is_leaving_standby = self._state.membership.leaving and not is_owner and not group.lifecycle.has_run
+        if (group.frozen or maintenance is not None) and not is_leaving_standby:
             yield from (unit for unit in _list_units(group.definition) if is_owner or not unit.endswith(".mount"))
         follows_starting_unit = False
         for entry in group.lifecycle.resources:

@@ -122,6 +122,17 @@ def test_gate_holds_from_boot_without_hbcored_until_it_is_opened_or_removed(serv
 
 
 @pytest.mark.slow
+def test_only_the_owner_keeps_its_permit_when_hbcored_stops_in_maintenance(servers: list[Container]) -> None:
+    node1, node2 = servers
+    add_group(servers, "systemd:db")
+    node1.run("hbctl maintenance on --yes")
+    for server in servers:
+        server.run("systemctl stop hbcored")
+    assert try_start(node1)
+    assert not try_start(node2)
+
+
+@pytest.mark.slow
 def test_gate_follows_the_configuration(servers: list[Container]) -> None:
     node1, node2 = servers
     for server in servers:  # an init script whose unit is an alias, like mysql
