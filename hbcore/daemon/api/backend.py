@@ -44,7 +44,7 @@ from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistorySegment
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.replication import ForecastParams
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.daemon.api.agent_info import to_api_agent
 from hbcore.daemon.api.config_worker import ConfigWorkerClient
@@ -219,7 +219,25 @@ class DaemonBackend:
         held: set[str] = set()
         if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS):
             held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
-        return self._make_plan(action, await self._fetch_peer_failures(action), held)
+        disk_alarms = await self._fetch_disk_alarms() if action.verb in DISPLACING_VERBS else []
+        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held)
+        starts = plan.expected if isinstance(plan, CommandPlan) else ()
+        warnings = [
+            Message(code=alarm.code, text=alarm.text, text_ref=alarm.text_ref)
+            for alarm in disk_alarms
+            if (alarm.subject, alarm.node) in starts
+        ]
+        return plan, replace(api_plan, warnings=[*api_plan.warnings, *warnings])
+
+    async def _fetch_disk_alarms(self) -> list[Alarm]:
+        """Return the alarms of disks that are in use on a standby, where a start of their group would fail.
+
+        Heartbeats only summarize alarms, so the peers that report a critical one are asked.
+        """
+        status = self._build_status()
+        suspects = {node.name for node in status.nodes if any(alarm.severity == "critical" for alarm in node.alarms)}
+        statuses = [status, *(peer.status for peer in await self._peers.fetch_statuses(suspects))]
+        return [alarm for item in statuses for alarm in item.alarms if alarm.code == "alarm-disk-in-use"]
 
     async def _fetch_held_groups(self, *, is_failback_new: bool) -> set[str]:
         """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked.
