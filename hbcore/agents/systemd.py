@@ -347,6 +347,9 @@ class SystemdDriver:
 
         The job is ordered after that stop (systemd.unit(5), Before=), which in turn waits for this operation. systemd
         merges the second request into the job, and the jobs of its dependencies stay queued.
+
+        This covers starts, and stops that were queued first. A later stop is exempt from the outset, so that a shutdown
+        does not wait for one poll per unit.
         """
         while True:
             await asyncio.sleep(DEADLOCK_POLL_S)
