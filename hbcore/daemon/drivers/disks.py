@@ -1,7 +1,7 @@
 """Let the kernel keep the disk of an exclusive group from being mounted on two nodes (docs/decisions/0060).
 
 `ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
-another node. Neither is a probe: the engine learns nothing from them except that an operation has failed.
+another node. Neither opens it for a probe, and the engine learns nothing except that an operation has failed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hbcore.daemon.monitors.shared_disks import DEVICE_DIRS, is_offline, iter_re
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
-from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.procfs import list_directory, list_mounts, read_text
@@ -112,8 +112,13 @@ class ReleaseCheck:
             self._remember(run.resource)
 
     async def verify(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
-        """Return the agent's result, or a failure if the device is still busy at the timeout of a successful stop."""
+        """Return the agent's result, or a failure if the file system has been unmounted but not released.
+
+        A successful stop waits for the release until its timeout.
+        """
         resource = run.resource
+        if run.operation == "status" and result.outcome in NOT_RUNNING_OUTCOMES:
+            return await self._verify_manual_stop(run, result)
         if not get_protected_device(resource) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
             return result
         if run.operation != "stop":
@@ -130,6 +135,27 @@ class ReleaseCheck:
             return OperationFinished(run.op, OperationOutcome.FAILED, detail, clock.now_ns() - began_ns)
         self._forget(resource)
         return result
+
+    async def _verify_manual_stop(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
+        """Fail a probe that would replace the stop of a file system which the kernel still lists as mounted.
+
+        The device is not opened, because the administrator may be running `fsck` or `mount` on it.
+        """
+        device = find_block_device(self._mounted.get(run.resource.instance_name, ""))
+        if device is None or not self._replaces_stop(run):
+            return result
+        if not block_devices.is_mounted(device) or self._is_mounted_on_purpose(device, run.resource):
+            return result
+        detail = coded("disk-not-released", device=device.path, holder=await _describe_holder(device))
+        return OperationFinished(run.op, OperationOutcome.FAILED, detail, result.duration_ns)
+
+    def _replaces_stop(self, run: RunOperation) -> bool:
+        """True for the probe of a resource that has run here, in maintenance or after a confirmed cleanup."""
+        group = self._state.groups.get(run.group)
+        return group is not None and any(
+            entry.op == run.op and entry.has_run and (group.frozen or entry.is_stop_confirmed)
+            for entry in group.lifecycle.resources
+        )
 
     async def _wait_for_release(self, run: RunOperation, device: BlockDevice, deadline_ns: int) -> BusyDisk | None:
         key = run.resource.instance_name

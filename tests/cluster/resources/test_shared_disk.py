@@ -127,6 +127,7 @@ def test_standby_with_a_stale_mount_does_not_start_the_group(tmp_path: Path) -> 
         assert c.run("node2", "mount", DISK, "/mnt").code == 0
         run_hbctl(c, "maintenance off")
         until(lambda: IN_USE in alarms(c, "node2"))
+        until(lambda: IN_USE in c.hbctl("node1", "group", "move", "db", "node2", "--dry-run", "--json").out)
         c.call_api("node1", "act", verb="standby", node="node1")
         failure = wait_event(c, "node2", "start-failed")
         wait_event(c, "node2", "group-stopped", after=failure["id"])
@@ -151,6 +152,38 @@ def test_lazily_unmounted_disk_blocks_the_move_even_after_a_crash_of_the_daemon(
         c.run("node1", "kill", pid)
         c.wait_serving("node2")
         assert NOT_RELEASED not in alarms(c, "node1")
+
+
+@pytest.mark.slow
+def test_cleanup_does_not_confirm_the_stop_of_a_disk_that_a_container_holds(tmp_path: Path) -> None:
+    with running_pair(tmp_path, options="resources: {Filesystem: {stop_timeout: 2}}", fencing=False) as (c, disk):
+        pid = start_container(c, "node1")
+        c.call_api("node1", "act", verb="standby", node="node1")
+        until(lambda: "group-blocked" in alarms(c, "node1"), 120)
+        c.call_api("node1", "act", verb="cleanup", group=VIP)
+        probe = wait_event(c, "node1", "probe-failed")
+        wait_event(c, "node1", "stop-failed", after=probe["id"])
+        assert disk.mounted_on() == ["node1"]
+        c.run("node1", "kill", pid)
+        c.wait_serving("node2")
+
+
+@pytest.mark.slow
+def test_disk_unmounted_in_maintenance_does_not_move_while_a_container_holds_it(tmp_path: Path) -> None:
+    with running_pair(tmp_path, fencing=False) as (c, disk):
+        pid = start_container(c, "node1")
+        run_hbctl(c, "maintenance on")
+        script = f"/etc/ha.d/resource.d/db stop && umount /srv/data && ip address flush to {VIP}"
+        assert c.run("node1", "sh", "-c", script).code == 0
+        c.call_api("node1", "act", verb="maintenance-off")
+        wait_event(c, "node1", "maintenance-adopted")
+        wait_event(c, "node1", "stop-failed")
+        c.wait_serving("node1")
+        c.call_api("node1", "act", verb="standby", node="node1")
+        until(lambda: NOT_RELEASED in alarms(c, "node1"))
+        assert disk.mounted_on() == ["node1"]
+        c.run("node1", "kill", pid)
+        c.wait_serving("node2")
 
 
 @pytest.mark.slow
