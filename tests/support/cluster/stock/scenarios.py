@@ -75,7 +75,8 @@ def break_standby(c: StockCluster) -> None:
         c.assert_served(service, c.node1)
 
     run_parallel(attempt_move, c.services)
-    c.hbctl("health", code=1)
+    # PostgreSQL serves clients before its unit has started, and health is CRITICAL until then.
+    wait_for(lambda: c.node1.execute("hbctl health").returncode == 1, "health to be WARNING")
     for service in c.services:
         c.node2.run(f"sed -i '$d' {service.config_file}")
     clear_failures(c)
