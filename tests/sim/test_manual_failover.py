@@ -255,6 +255,25 @@ def test_group_returns_to_an_owner_that_lost_power_in_maintenance(topology: str,
     assert sim.owners(DATABASE) == ["node1"], "once it has served, it moves as usual"
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_group_that_was_moved_by_hand_in_maintenance_belongs_to_its_new_node(topology: str) -> None:
+    sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)
+    assert sim.node(1).run_command("maintenance-on", "", DATABASE) == ""
+    sim.run(1)
+    old = sim.node(2).kernel
+    new = sim.node(1).kernel
+    new.services, old.services = old.services, new.services
+    new.addresses, old.addresses = old.addresses, new.addresses
+    assert sim.node(1).run_command("maintenance-off", "", DATABASE) == ""
+    sim.run(5)
+    assert sim.owners(DATABASE) == ["node1"]
+    black_out(sim)
+    boot(sim, *range(len(sim.world.machines), 0, -1))
+    sim.run(5)
+    assert sim.owners(DATABASE) == ["node1"]
+
+
 @pytest.mark.parametrize("is_blackout", [False, True])
 def test_delay_counts_from_the_loss_and_not_from_the_start(is_blackout: bool) -> None:
     sim = start_on_node2("three", WEB, 4 * SECOND)

@@ -33,7 +33,11 @@ class ManualFailoverChecker:
 
     def on_step(self, machine: SimMachine, effects: list[Effect]) -> None:
         for effect in effects:
-            if type(effect) is LogEvent and self._owners.get(effect.about) == machine.name and _gives_up(effect):
+            if type(effect) is not LogEvent:
+                continue
+            if effect.code == "maintenance-adopted":  # the operator has chosen where it runs
+                self._owners[effect.about] = machine.name
+            elif self._owners.get(effect.about) == machine.name and _gives_up(effect):
                 del self._owners[effect.about]
         for effect in effects:
             if type(effect) is RunOperation and effect.operation == "start":
