@@ -13,7 +13,7 @@ PYTEST := $(BIN)/python -m pytest -q
 # `make quick` leaves out the unit tests that run the simulator, for which the stories stand in, and a few other long ones.
 LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_protection.py %_scenarios.py \
 	tests/unit/engine/test_spec_%
-UNSIMULATED = $(shell grep -rLE --include='test_*.py' '(hbcore|tests|tests\.support)\.sim' tests/unit/{model,engine,config})
+UNSIMULATED = $(shell grep -rLE --include='test_*.py' '(tests|tests\.support)\.sim' tests/unit/{model,engine,config})
 QUICK = $(filter-out $(LONG), $(sort $(UNSIMULATED))) tests/sim/test_stories.py
 # Tier 1 runs four workers, since many of its tests wait. The later tiers run two: each cluster or guest needs a core.
 PARALLEL := --dist loadfile --no-loadscope-reorder

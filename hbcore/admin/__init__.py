@@ -10,7 +10,6 @@ prints. The other subpackages do the work:
 - `install` installs the systemd units and other files on a host.
 - `provision` turns hosts into the nodes of a new or a running cluster.
 - `doctor` diagnoses a node, or a pair of nodes.
-- `drill` adapts a configuration to the simulator.
 - `keepalived` translates keepalived.conf into a configuration.
 - `export` translates a configuration for Pacemaker.
 - `migration` hands a running cluster to Pacemaker.

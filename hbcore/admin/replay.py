@@ -11,7 +11,7 @@ from pathlib import Path
 
 from hbcore import __version__
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.simulation import ReplayDecision, ReplayDifference, ReplayResult
+from hbcore.api.requests.replay import ReplayDecision, ReplayDifference, ReplayResult
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention

@@ -320,7 +320,7 @@ _TIMEOUT = _build_shared_option(
     type=DurationType(MAX_TIMEOUT_S),
     help="help-timeout",
 )
-_CONFIG = _build_shared_option("--config", metavar="DIR", help="help-drill-config")
+_CONFIG = _build_shared_option("--config", metavar="DIR", help="help-config-directory")
 _LOCAL = _build_shared_option("--local", is_flag=True, help="help-local")
 
 

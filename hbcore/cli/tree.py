@@ -128,7 +128,6 @@ COMMANDS = {
     "drbd recover": "operate.drbd_recovery:recover",
     "drbd fence-peer": "operate.fence_peer:fence_peer",
     "simulate node-loss": "operate.actions:node_loss",
-    "simulate drill": "diagnose.drill:drill",
     "system install service": "install.service:install_service",
     "system install compat": "install.service:install_compat",
     "system install monitoring": "install.service:install_monitoring",

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import argparse
 
-from hbcore.admin.drill import transcript
-from hbcore.sim.cluster.world import SimLogEntry, SimWorld
-from hbcore.sim.majority_scenario import run_majority_plan
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import draw_plan
-from hbcore.sim.shrink import shrink_plan
 from tests.sim.scenarios import random_cluster
+from tests.support.sim import transcript
+from tests.support.sim.cluster.world import SimLogEntry, SimWorld
+from tests.support.sim.majority_scenario import run_majority_plan
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import draw_plan
+from tests.support.sim.shrink import shrink_plan
 
 
 def main() -> int:

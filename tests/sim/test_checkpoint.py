@@ -16,10 +16,10 @@ from hbcore.history.recorder import split_by_file
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.model.effects import Effect
 from hbcore.model.events import Event
-from hbcore.sim.majority_scenario import draw_majority_plan, run_majority_plan
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import draw_plan
 from tests.support.sim.configs import build_cluster, with_fence_devices
+from tests.support.sim.majority_scenario import draw_majority_plan, run_majority_plan
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 

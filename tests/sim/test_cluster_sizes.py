@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from hbcore.config.members import MAX_SUPPORTED_NODES
-from hbcore.sim.majority_scenario import MajorityRunResult
 from tests.sim.scenarios import edit_scenario, random_cluster
+from tests.support.sim.majority_scenario import MajorityRunResult
 
 RUNS = 2
 

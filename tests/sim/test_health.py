@@ -9,15 +9,15 @@ from hbcore.api.analysis.alarms import GROUP_DOWN
 from hbcore.api.analysis.health import ClusterHealth, evaluate_health
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim import scenario
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.run import run_plan
 from tests.sim.scenarios import lifecycle_scenario, random_cluster
 from tests.support.daemon.incidents import IncidentCollector, list_codes
+from tests.support.sim import scenario
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import HealthObserver, status_of
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.run import run_plan
 
 
 def boot_cluster(config: ClusterConfig) -> SimWorld:

@@ -9,9 +9,9 @@ import pytest
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import draw_plan
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 

@@ -9,11 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan
-from hbcore.sim.shrink import first_violation, shrink_plan
 from tests.sim.scenarios import membership_scenario, random_cluster
 from tests.support.sim.configs import build_cluster
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.majority_scenario import MajorityRunResult, draw_majority_plan
+from tests.support.sim.shrink import first_violation, shrink_plan
 
 
 @pytest.mark.parametrize("seeds", [(0,), pytest.param((3, 4), marks=pytest.mark.system)], ids=str)

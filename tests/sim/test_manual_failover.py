@@ -10,14 +10,14 @@ from msgspec.structs import replace
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES, Override
-from hbcore.sim import faults
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.majority_scenario import run_majority_plan
 from tests.sim.scenarios import random_cluster
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim import faults
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.majority_scenario import run_majority_plan
 
 WEB = "httpd0"
 DATABASE = "mysqld0"

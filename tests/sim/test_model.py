@@ -21,7 +21,6 @@ from hbcore.engine.policy.two_node_table import DecisionRow, TableAction
 from hbcore.engine.pulse import leases
 from hbcore.model.heartbeat import Echo, GroupRunState, Heartbeat, OwnershipState
 from hbcore.model.timing import LeaseEvidence, compute_lease_timing
-from hbcore.sim.cluster.kernel import SimKernel
 from tests.sim.model import pair as pairs
 from tests.sim.model.fields import MAX_AGE_TICKS, NOW_NS, find_unknown_fields
 from tests.sim.model.node import TICK_NS, TIMING, ModelNode, RunState
@@ -30,6 +29,7 @@ from tests.sim.model.replay import replay_path
 from tests.sim.model.runs import QUICK_SEARCHES, SearchSpec, build_specs
 from tests.sim.model.search import Finding, SearchResult
 from tests.sim.scenarios import scenario_file
+from tests.support.sim.cluster.kernel import SimKernel
 
 
 def format_findings(result: SearchResult) -> list[str]:

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.config import MS, SECOND
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import DB, MajoritySim, boot, database_config, nodes_running
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_takeover_delay
 from tests.support.sim.health_observer import status_of
 

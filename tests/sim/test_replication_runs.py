@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from hbcore.engine.policy import replication_rules
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.world import SimWorld
 from tests.sim.scenarios import replication_scenario, scenario_file
+from tests.support.sim.cluster.world import SimWorld
 
 FENCED = "cluster drbd\nwith fencing\nwithout failback\n"
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
-from hbcore.sim.run import run_plan
 from tests.sim.scenarios.scenario_file import ScenarioSyntaxError, parse_scenario
 from tests.support.safety_rules import GUARDS_LINE, scenario_param
+from tests.support.sim.run import run_plan
 
 # A name in brackets, followed by a scenario in the format of tests.sim.scenarios.scenario_file.
 SCENE_PATTERN = re.compile(r"^\[([\w-]+)\]\n((?:.+\n)+)", re.MULTILINE)

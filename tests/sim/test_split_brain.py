@@ -16,15 +16,15 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.split_brain_advice import list_recovery_options
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.rng import RandomStream
-from hbcore.sim.run import boot_machine, build_world
 from tests.sim.scenarios import random_cluster, scenario_file
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster
+from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.run import boot_machine, build_world
 from tests.support.sim.status_observer import MAX_DELAY_NS, StatusObserver
 
 pytestmark = pytest.mark.system

@@ -12,12 +12,12 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, GroupDef
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, draw_plan
 from tests.support.sim.batch import run_batch
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, draw_plan
 
 
 @pytest.mark.timeout(2400)  # 300 runs take about 11 minutes of CPU time

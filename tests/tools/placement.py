@@ -14,7 +14,7 @@ import os
 import sys
 from collections import Counter
 
-from hbcore.admin.drill import transcript
+from tests.support.sim import transcript
 from tests.support.sim.placement_cases import run_case
 
 

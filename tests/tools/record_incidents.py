@@ -19,7 +19,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.replay import list_recordings, replay_recording
-from hbcore.api.requests.simulation import ReplayResult
+from hbcore.api.requests.replay import ReplayResult
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.quota import RECORDINGS_DIR

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from hbcore import __version__
-from hbcore.api.requests.simulation import ReplayRecordings, ReplayResult
+from hbcore.api.requests.replay import ReplayRecordings, ReplayResult
 from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.operate.status import parse_time_option

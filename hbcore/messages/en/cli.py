@@ -133,11 +133,7 @@ MESSAGES: dict[str, str] = {
     "help-operation": "show only this operation",
     "help-output-event": "show only the hooks of this event",
     "help-class": "list only this class",
-    "help-simulate-drill": "Simulate random failures with the cluster's configuration. The report shows recovery times "
-    "and any data risks. The simulation runs on this machine, and the real cluster is not affected.",
-    "example-simulate-drill": "hbctl simulate drill\nhbctl simulate drill --host root@node1 --seeds 1000",
-    "help-seeds": "number of runs; each simulates two minutes, or more if deadtime exceeds 3 s (default 200)",
-    "help-drill-config": "configuration directory (default /etc/ha.d)",
+    "help-config-directory": "configuration directory (default /etc/ha.d)",
     "severity-error": "error",
     "severity-warning": "warning",
     "severity-note": "note",

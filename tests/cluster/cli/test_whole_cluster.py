@@ -127,7 +127,6 @@ def test_commands_for_one_host_work_over_ssh() -> None:
         def run_on_node2(*arguments: str) -> Any:
             return read_reply(hbctl(*arguments, "--host", "root@node2", "--json"))
 
-        assert run_on_node2("simulate", "drill", "--seeds", "1")["runs"] == 1
         assert "225.100.0.1" in run_on_node2("system", "firewall")["nftables"][0]
         assert run_on_node2("replay")["node"] == "node2"
         assert run_on_node2("lb", "setup-real-server", "192.168.100.200")["added"] == ["192.168.100.200/32"]

@@ -81,7 +81,6 @@ CONFIG_COMMANDS = (
     ["config", "check"],
     ["doctor", "--config"],
     ["system", "firewall", "--config"],
-    ["simulate", "drill", "--config"],
 )
 
 

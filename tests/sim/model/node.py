@@ -1,6 +1,6 @@
 """Run one node in lockstep: the real `PulseCore` and `Engine` on the simulator's kernel, one tick at a time.
 
-A tick passes messages between pulse, the daemon and the kernel as hbcore/sim/cluster/machine.py does. Pending work is
+A tick passes messages between pulse, the daemon and the kernel as tests/support/sim/cluster/machine.py does. Pending work is
 plain data instead of scheduled closures, so that codec.py can encode it. A frozen node does nothing while its queues
 fill.
 
@@ -83,7 +83,7 @@ from hbcore.model.events import (
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
 from hbcore.model.renewal import GateUpdate, RenewalToken
 from hbcore.model.timing import compute_lease_timing
-from hbcore.sim.cluster.kernel import SimKernel
+from tests.support.sim.cluster.kernel import SimKernel
 
 TICK_NS = 100 * MS
 # No timeout is a multiple of the tick, so that < and <= give the same result.

@@ -11,11 +11,11 @@ from functools import partial
 from typing import Any
 
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.checker import InvariantChecker
 from tests.sim.model.node import TICK_NS
 from tests.sim.model.runs import SearchSpec
 from tests.sim.model.topology import SERVICE, TOPOLOGIES
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.checker import InvariantChecker
 
 SETTLED_NS = 20 * SECOND
 

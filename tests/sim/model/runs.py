@@ -20,8 +20,8 @@ MODEL_MODULES = ("topology", "node", "fields", "heartbeats", "codec", "daemon_co
 SOURCE_PATTERNS = (
     "hbcore/engine/**/*.py",
     "hbcore/model/*.py",
-    "hbcore/sim/cluster/kernel.py",
-    "hbcore/sim/cluster/network.py",
+    "tests/support/sim/cluster/kernel.py",
+    "tests/support/sim/cluster/network.py",
     *(f"tests/sim/model/{p}.py" for p in MODEL_MODULES),
 )
 

@@ -17,7 +17,7 @@ from tests.sim.model.pair import LEAD_BIAS, FaultEvent, NodeView, PairModel, Pai
 from tests.sim.model.topology import Reachability
 
 # A protection gap still excuses an overlap that begins this long after the gap closed (3 s, as in
-# hbcore/sim/invariants/checker.py).
+# tests/support/sim/invariants/checker.py).
 GAP_LOOKBACK_TICKS = 30
 MAX_SETTLE_TICKS = 400  # an undisturbed pair must repeat a state within this many ticks
 FAULT_ACTIONS = ("break", "off", "freeze")
@@ -159,7 +159,7 @@ class Search:
     def _is_active(self, view: NodeView) -> bool:
         """True if the node answers on the address, or runs the service of an ungated group.
 
-        This is the definition of hbcore/sim/cluster/world.py.
+        This is the definition of tests/support/sim/cluster/world.py.
         """
         return view.powered and (view.answers_vip or (not self._gated and view.runs_service))
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from msgspec import Struct, field
 
-from hbcore.sim.cluster.network import SimNetwork
+from tests.support.sim.cluster.network import SimNetwork
 
 SERVICE, WIRE = "eth0", "eth1"  # WIRE is a crossover cable in T1 and the management switch in T3b
 FaultSpec = tuple[str, ...]

@@ -19,8 +19,8 @@ from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.events import GroupsSuperseded, ProposalChanged
 from hbcore.model.heartbeat import Proposal
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
     from tests.sim.scenarios.edit_invariants import EditChecker

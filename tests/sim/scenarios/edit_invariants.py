@@ -13,9 +13,9 @@ from collections import Counter
 from hbcore.engine.engine import Engine
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, RunOperation
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.invariants.majority import MajorityChecker
 
 
 class EditChecker(MajorityChecker):

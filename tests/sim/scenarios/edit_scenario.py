@@ -24,16 +24,16 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MS, SECOND
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior, CrashPoint
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.majority_scenario import MajorityRunResult, repair_all
-from hbcore.sim.rng import RandomStream
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit
 from tests.sim.scenarios.printing import print_run
+from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
+from tests.support.sim.rng import RandomStream
 
 TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
 TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most of a run's cost

@@ -22,8 +22,8 @@ from hbcore.model.config import (
     HookEvent,
     Resource,
 )
-from hbcore.sim.rng import RandomStream
 from tests.support.sim.configs import DEVICE
+from tests.support.sim.rng import RandomStream
 
 ADDRESSES = tuple(
     Resource(f"ip{index}", "address", "IPaddr", address=Address(f"192.168.100.{100 + index}", 24, DEVICE))

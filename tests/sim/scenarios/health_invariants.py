@@ -17,8 +17,8 @@ from hbcore.model.config import MS, SECOND, AllFail, GroupDef
 
 if TYPE_CHECKING:
     from hbcore.engine.engine import Engine
-    from hbcore.sim.cluster.machine import SimMachine
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 SAMPLE_INTERVAL_NS = 100 * MS
 MARGIN_NS = SECOND  # for a first result, heartbeats and the sampling

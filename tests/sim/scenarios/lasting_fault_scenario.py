@@ -16,15 +16,15 @@ from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import MajorityRunResult, inject_if_applicable, repair_and_verify
-from hbcore.sim.rng import RandomStream
 from tests.sim.scenarios.printing import fault_kind, print_run
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.majority_scenario import MajorityRunResult, inject_if_applicable, repair_and_verify
+from tests.support.sim.rng import RandomStream
 
 TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
 SERVICES = ("disk", "mysqld")

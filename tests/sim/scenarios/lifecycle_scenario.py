@@ -42,17 +42,17 @@ from hbcore.model.config_sync import SyncAction, list_steps
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
 from hbcore.model.heartbeat import Proposal
-from hbcore.sim import majority_scenario
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import MajorityRunResult, repair_all
-from hbcore.sim.rng import RandomStream
-from hbcore.sim.run import boot_machine
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
 from tests.sim.scenarios.printing import fault_kind, print_run
+from tests.support.sim import majority_scenario
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_hooks, with_ping_node
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.run import boot_machine
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
 DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `SimKernel.services`

@@ -1,7 +1,7 @@
 """Random runs in which the node list changes while the cluster is running and faults occur.
 
 Each node switches to the next list at its own pace; `SimMachine.hot_restart` lets the engine decide when it may. A seed
-reproduces a run to the nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
+reproduces a run to the nanosecond. The invariants are in `tests.support.sim.invariants.majority`.
 
 `python -m tests.sim.scenarios.membership_scenario SEED` prints one run.
 """
@@ -14,19 +14,19 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import (
+from tests.sim.scenarios.printing import print_run
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import build_cluster
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.majority_scenario import (
     MajorityRunResult,
     inject_random_fault,
     repair_all,
     repair_and_verify,
     run_measured,
 )
-from hbcore.sim.rng import RandomStream
-from tests.sim.scenarios.printing import print_run
-from tests.support.sim.configs import build_cluster
+from tests.support.sim.rng import RandomStream
 
 NODE_CHANGES = 3
 STEP_NS, SETTLE_NS = 6 * SECOND, 10 * SECOND
@@ -180,7 +180,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
-    """Inject a random fault, except in two-node mode, which has protection gaps and is covered by `hbcore.sim.run`."""
+    """Inject a random fault, except in two-node mode, which has protection gaps and is covered by `tests.support.sim.run`."""
     if sum(rollout.is_in_two_node_mode(machine) for machine in rollout.world.machines) < 2:
         inject_random_fault(rollout.world, rng)
 

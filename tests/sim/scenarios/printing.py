@@ -8,8 +8,8 @@ from collections.abc import Callable
 from hbcore.model.config import (
     SECOND,
 )
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.majority_scenario import MajorityRunResult
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.majority_scenario import MajorityRunResult
 
 
 def fault_kind(inject: Callable[..., object]) -> str:

@@ -1,4 +1,4 @@
-"""Random clusters of three to seven nodes, under the faults of `hbcore.sim.majority_scenario`.
+"""Random clusters of three to seven nodes, under the faults of `tests.support.sim.majority_scenario`.
 
 `python -m tests.sim SEED --majority [--shrink]` prints one run.
 """
@@ -12,11 +12,7 @@ from msgspec.structs import replace
 from hbcore.model.config import (
     RELATIONS,
 )
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
-from hbcore.sim.rng import RandomStream
-from hbcore.sim.scenario import RunPlan
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import (
     build_cluster,
     with_constraint,
@@ -25,6 +21,10 @@ from tests.support.sim.configs import (
     with_takeover_delay,
     with_watchdog,
 )
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.scenario import RunPlan
 
 
 def draw_plan(seed: int, size: int = 0, *, manual: bool = False) -> RunPlan:

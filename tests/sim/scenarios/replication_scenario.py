@@ -1,7 +1,7 @@
 """Random runs of databases on DRBD volumes, with two nodes or two and a witness.
 
 The clusters differ in their fence devices and in DRBD's configuration, which is protected on both nodes, on one or on
-neither. The invariants D1 to D4 of `hbcore.sim.invariants.replication` hold throughout. A run has three phases:
+neither. The invariants D1 to D4 of `tests.support.sim.invariants.replication` hold throughout. A run has three phases:
 
 1. Faults and operator commands, in half of the runs around the same moment.
 2. Everything is repaired, except for one lasting fault: the replication link is cut, or one server is off. A
@@ -30,18 +30,18 @@ from hbcore.engine.state import FENCING_OVERRIDE
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
-from hbcore.sim import faults, majority_scenario
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.drbd import SimVolume
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.majority_scenario import MajorityRunResult
-from hbcore.sim.rng import RandomStream
-from hbcore.sim.scenario import with_drbd
 from tests.sim.scenarios.printing import fault_kind, print_run
+from tests.support.sim import faults, majority_scenario
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.drbd import SimVolume
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.majority_scenario import MajorityRunResult
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.scenario import with_drbd
 
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 6 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
 PROTECTION = {(True, True): 6.0, (False, False): 2.0, (True, False): 1.0, (False, True): 1.0}  # by server: weight

@@ -27,14 +27,14 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
-from hbcore.sim import faults, scenario
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.world import SimLogEntry, SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.run import boot_machine, build_world
-from hbcore.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
+from tests.support.sim import faults, scenario
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import SimLogEntry, SimWorld
 from tests.support.sim.configs import with_fence_devices
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.run import boot_machine, build_world
+from tests.support.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
 
 
 class ScenarioSyntaxError(ValueError):

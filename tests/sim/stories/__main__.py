@@ -11,9 +11,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from hbcore.admin.drill import transcript
 from hbcore.model.config import MS
 from tests.sim.scenarios import scenario_file
+from tests.support.sim import transcript
 
 STORIES_DIR = Path(__file__).parent
 SEPARATOR = "---\n"

@@ -1,5 +1,5 @@
 # node1 cannot send. node2 takes over, shuts down cleanly, and restarts without hearing node1. Its shutdown announcement
-# must not allow node1 to start the group half a minute later. (Found by hbctl simulate drill.)
+# must not allow node1 to start the group half a minute later.
 # Guards: S2 heartbeats heal
 cluster non-exclusive
 links eth0

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from hbcore.model.config import ClusterConfig, Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster
+from tests.support.sim.invariants.majority import MajorityChecker
 
 DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 

@@ -11,12 +11,12 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.policy import eligibility
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
-from hbcore.sim.cluster.drbd import SimReplica
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.scenario import with_drbd
+from tests.support.sim.cluster.drbd import SimReplica
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.scenario import with_drbd
 
 GROUP, VOLUME = "mysqld0", "r0"
 TIMING = Timing(500 * MS, SECOND, 2 * SECOND, 4 * SECOND, 2 * SECOND)  # few heartbeats keep the tests cheap

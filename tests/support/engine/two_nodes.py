@@ -25,12 +25,12 @@ from hbcore.model.config import (
 )
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.events import Actor, CommandReceived, Event
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.checker import InvariantChecker
 from tests.support.engine.log_events import assert_valid_event
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.checker import InvariantChecker
 
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"

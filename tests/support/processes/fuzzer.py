@@ -67,7 +67,7 @@ groups:
     "resource.d/db": "#!/bin/sh\n",
 }
 # These use SSH, or run for a long time by design.
-SKIPPED_COMMANDS = ("stdio", "simulate drill", "cluster setup", "drbd fence-peer")
+SKIPPED_COMMANDS = ("stdio", "cluster setup", "drbd fence-peer")
 SKIPPED_OPTIONS = ("host", "sudo", "socket", "config", "follow", "listen", "watch")
 
 rng = random.Random(1)
@@ -161,7 +161,7 @@ def fuzz_cli() -> bool:
 
 
 def fuzz_requests() -> bool:
-    kinds = [kind for name, kind in registry.load_request_types().items() if not re.search("drill|probe", name)]
+    kinds = [kind for name, kind in registry.load_request_types().items() if "probe" not in name]
     data = msgspec.json.encode(generate(inspect.type_info(rng.choice(kinds))))
     context = dispatch.build_context(None, local_only=True)
     with naming_input(data):

@@ -15,8 +15,8 @@ from collections.abc import Iterable
 from msgspec import Struct, field
 
 from hbcore.model.config import SECOND
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import RUN_DURATION_NS, draw_plan
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import RUN_DURATION_NS, draw_plan
 
 RUN_S = RUN_DURATION_NS // SECOND
 # The minimum number of occurrences per 1000 runs. Typical counts are far higher.

@@ -19,7 +19,7 @@ from hbcore.model.config import (
     Resource,
     Timing,
 )
-from hbcore.sim.scenario import PING_NODE_IP
+from tests.support.sim.scenario import PING_NODE_IP
 
 DEVICE = "eth0"
 

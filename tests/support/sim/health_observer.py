@@ -12,10 +12,10 @@ from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
 from tests.sim.scenarios.health_invariants import passes_checks
 from tests.support.daemon.incidents import check_incidents
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 
 INTERVAL_NS = 500 * MS
 

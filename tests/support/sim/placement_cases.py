@@ -21,12 +21,12 @@ from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, GroupDef, Resource
 from hbcore.model.events import Actor, CommandReceived
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_watchdog
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.rng import RandomStream
 
 COMMANDS_PER_CASE = 4
 UNDO_CHANCE = 0.4  # after each command, and again for the one before it

@@ -12,9 +12,9 @@ from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import MS, SECOND
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.rng import RandomStream
 
 POLL_INTERVAL_NS = 50 * MS
 COALESCE_NS = 100 * MS  # hbcored combines changes within this time into one update

@@ -8,7 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.model.config import OnFail
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.rng import RandomStream
 
 ADDRESS = "ip"
 NOTIFIER = "mail"

@@ -23,13 +23,13 @@ from hbcore.model.config import (
 )
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import FenceFinished, OperationFinished, OperationOutcome
-from hbcore.sim.cluster.daemon import SimDaemon
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.pulse import SimPulse
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.scenario import PING_NODE_IP, SERVICE_INTERFACE
+from tests.support.sim.cluster.daemon import SimDaemon
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.pulse import SimPulse
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.scenario import PING_NODE_IP, SERVICE_INTERFACE
 from tests.tools.differential.cases import ADDRESS, NOTIFIER, SAYS_STOPPED, Case, Event, EventKind, Operation, Result
 from tests.tools.differential.subject import Action, Machines, Subject
 

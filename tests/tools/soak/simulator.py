@@ -21,8 +21,6 @@ from concurrent.futures import ProcessPoolExecutor
 from msgspec import Struct, field, json
 
 from hbcore.model.config import SECOND
-from hbcore.sim import majority_scenario, run, scenario
-from hbcore.sim.cluster.world import SimWorld
 from tests.sim.scenarios import (
     edit_scenario,
     lasting_fault_scenario,
@@ -32,6 +30,8 @@ from tests.sim.scenarios import (
     replication_scenario,
 )
 from tests.support.paths import ROOT
+from tests.support.sim import majority_scenario, run, scenario
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.health_observer import HealthObserver
 from tests.tools.digest import current_commit
 

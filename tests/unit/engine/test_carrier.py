@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import Address, Resource
-from hbcore.sim.network_faults import report_carrier, restore_interface
 from tests.support.engine.majority import MajoritySim
 from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
+from tests.support.sim.network_faults import report_carrier, restore_interface
 
 PAIR = pytest.param(2, 0, id="two nodes")
 WITNESS = pytest.param(3, 1, id="two and a witness")

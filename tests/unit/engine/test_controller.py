@@ -13,7 +13,6 @@ from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, Store
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import (
     DB,
     PROXY,
@@ -24,6 +23,7 @@ from tests.support.engine.majority import (
     nodes_running,
     run_exclusively,
 )
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 PAIR = pytest.param(2, 0, id="two nodes")

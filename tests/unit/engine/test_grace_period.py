@@ -15,13 +15,13 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
-from hbcore.sim.cluster import daemon
-from hbcore.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
-from hbcore.sim.cluster.world import NetworkNoise
-from hbcore.sim.network_faults import report_carrier
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster import daemon
+from tests.support.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
+from tests.support.sim.cluster.world import NetworkNoise
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from tests.support.sim.health_observer import status_of
+from tests.support.sim.network_faults import report_carrier
 
 GROUP = "mysqld0"
 GRACE_S, PAST_EVERY_DELAY_S = 5, 20

@@ -23,12 +23,12 @@ from hbcore.model.commands import CommandVerb, PlanStep
 from hbcore.model.config import SECOND, Address, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.effects import Effect, FenceNode, RunOperation
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.invariants.majority import MajorityChecker
 
 IPS = {"ip": "192.168.100.100", "alias": "192.168.100.101", "ip2": "192.168.100.102"}
 SERVICES = ("fs", "db", "web", "MailTo")

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig, ResourcePolicy
-from hbcore.sim.cluster.machine import SimMachine
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running
+from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node
 
 GROUP = "mysqld0"

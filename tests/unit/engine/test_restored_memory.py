@@ -6,8 +6,8 @@ import pytest
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.sim.cluster.machine import MachineSnapshot
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster.machine import MachineSnapshot
 from tests.support.sim.configs import with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import status_of
 

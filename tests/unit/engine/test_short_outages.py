@@ -11,14 +11,14 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.config.load import parse_draft
 from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, GuardMode
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.network_faults import report_carrier
 from tests.support.cluster.database import PAIR, PAIR_WITH_WITNESS, THREE_NODES, TOPOLOGIES, Topology
 from tests.support.cluster.harness import VIP
 from tests.support.config.setup_files import render_setup_files
 from tests.support.engine.majority import MajoritySim, nodes_running
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, with_hooks
 from tests.support.sim.health_observer import status_of
+from tests.support.sim.network_faults import report_carrier
 
 HTTPD = (VIP, "httpd")
 every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)

@@ -14,10 +14,6 @@ from hbcore.model.config import SECOND, ClusterConfig, Timing
 from hbcore.model.effects import StoredState
 from hbcore.model.events import WallClockRead
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS
-from hbcore.sim.cluster.world import NetworkNoise
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.faults import inject
 from tests.support.engine.active_active import (
     PREFERRED_PLACEMENT,
     active_active_config,
@@ -28,6 +24,10 @@ from tests.support.engine.active_active import (
     wait_placement,
 )
 from tests.support.engine.two_nodes import TwoNodeSim
+from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS
+from tests.support.sim.cluster.world import NetworkNoise
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.faults import inject
 
 pytestmark = pytest.mark.system
 

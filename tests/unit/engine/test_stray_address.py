@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
 
 GROUP = "mysqld0"
 

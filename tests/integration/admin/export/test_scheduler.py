@@ -26,13 +26,13 @@ from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
 from hbcore.pacemaker.tools import parse_xml
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.config.export import export, render_fencing, write_cluster
 from tests.support.pacemaker.file_cluster import CibFile, locate_resource
 from tests.support.paths import ROOT
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.invariants.majority import MajorityChecker
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", "corosync")]
 

@@ -95,7 +95,7 @@ def test_stale_data_survives_an_edit_that_changes_the_id_of_the_group(tmp_path: 
 def test_missing_power_fencing_is_reported(tmp_path: Path, yaml: str, codes: list[str], waits: bool) -> None:
     directory = write(tmp_path, yaml=yaml)
     assert [p.code for p in run_preflight(directory, check_host=False).problems if p.code.startswith("drbd")] == codes
-    config = load_valid_config(directory, "drill")[0]
+    config = load_valid_config(directory, "export")[0]
     assert any(map(config.list_unfenced_replicas, config.groups)) is waits
 
 

@@ -28,13 +28,13 @@ from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 from hbcore.pacemaker.events import _describe_fencing
 from hbcore.pacemaker.history import parse_fence_history
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.daemon.incidents import IncidentCollector, check_incidents
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import status_of
+from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.tui.memory_cluster import healthy_status
 
 GROUP, SERVICE = "mysqld0", "mysqld"

@@ -24,13 +24,13 @@ from hbcore.model.config import MS, SECOND, StaleData, Timing
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.replication import DiskState, ReplicaState
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.scenario import with_drbd
 from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.log_events import assert_valid_event
 from tests.support.engine.two_nodes import LoggingChecker
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_fence_devices
+from tests.support.sim.scenario import with_drbd
 
 GROUP = "mysqld0"
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 6 * SECOND, SECOND)  # fewer heartbeats make a run cheaper

@@ -17,13 +17,13 @@ from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, OnFa
 from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.events import OperationOutcome
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.majority import database_config
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.invariants.majority import MajorityChecker
 
 GROUP = "mysqld0"
 DISK, DB = (GROUP, "disk"), (GROUP, "db")
@@ -429,7 +429,7 @@ def test_hanging_probe_is_critical_until_a_stop_has_succeeded(config: ClusterCon
 def test_broken_agent_on_a_standby_causes_one_watchdog_reset_when_a_start_waits(
     boot_s: int, hosts: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hbcore.sim.cluster.machine.REBOOT_NS", boot_s * SECOND)
+    monkeypatch.setattr("tests.support.sim.cluster.machine.REBOOT_NS", boot_s * SECOND)
     c = boot_with_watchdog()
     c.second.agents[DB] = AgentBehavior(failing=STATUS | STOP)
     restart_hbcored(c.second)
@@ -447,7 +447,7 @@ def test_broken_agent_on_a_standby_causes_one_watchdog_reset_when_a_start_waits(
 
 @pytest.mark.slow
 def test_two_groups_with_broken_agents_cause_no_reset_loop(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hbcore.sim.cluster.machine.REBOOT_NS", 3 * SECOND)
+    monkeypatch.setattr("tests.support.sim.cluster.machine.REBOOT_NS", 3 * SECOND)
     base = build_cluster(3, groups=2, witnesses=1, exclusive_groups=2)
     groups = []
     for group in base.groups:

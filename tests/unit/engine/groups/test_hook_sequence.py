@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS
 from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
 from hbcore.model.events import CheckChanged
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import with_hooks
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])

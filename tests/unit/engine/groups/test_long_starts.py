@@ -17,12 +17,12 @@ from hbcore.model.config import SECOND, CheckDef, CheckKind, ResourcePolicy
 from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.events import ShutdownRequested
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.majority import database_config
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import with_fence_devices, with_ping_node
+from tests.support.sim.invariants.majority import MajorityChecker
 
 GROUP = "mysqld0"
 DB = (GROUP, "db")

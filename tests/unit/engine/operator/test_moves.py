@@ -9,9 +9,9 @@ from hbcore.engine.operator.pins import cancel_move, is_move_pending, set_pin
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.engine.majority import PROXY, MajoritySim, database_config, nodes_running
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.sim.configs import build_cluster
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])

@@ -12,11 +12,11 @@ from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.sim.cluster.machine import SimMachine
 from tests.support.engine.majority import MajoritySim, database_config
 from tests.support.engine.plan_states import A, B, running_groups, sim_in_state, two_groups
 from tests.support.engine.single_node import owner_node
 from tests.support.paths import ROOT
+from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.configs import with_fence_devices
 
 # Commands with --dry-run that change only the host, or need Pacemaker. Any other is in the table of postconditions.

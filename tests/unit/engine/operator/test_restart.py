@@ -13,8 +13,8 @@ from hbcore.engine.policy import two_node
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.sim.configs import build_cluster
 
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])

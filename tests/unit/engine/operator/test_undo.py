@@ -12,9 +12,9 @@ from hbcore.engine.operator import pins, planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.undo import Setting, SettingKind, StateChange
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase
 

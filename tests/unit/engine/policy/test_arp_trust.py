@@ -11,8 +11,8 @@ from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, ShutdownRequested
-from hbcore.sim.cluster.daemon import GATEWAY_MAC
 from tests.support.engine.majority import MajoritySim, database_config
+from tests.support.sim.cluster.daemon import GATEWAY_MAC
 from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
 
 WEB_PAIR = with_ping_node(with_fence_devices(build_cluster(2)))

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from hbcore.engine.policy.constraints import NodeOptions, assign_nodes
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig, GroupDef
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import MajoritySim
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_constraint
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])

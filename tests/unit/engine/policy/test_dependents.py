@@ -13,12 +13,12 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ConfigVersion, GroupDef, Resource, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices
 from tests.support.sim.health_observer import status_of
+from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.placement_cases import get_engine
 
 DISK, DB, APP = "httpd0", "httpd1", "httpd2"

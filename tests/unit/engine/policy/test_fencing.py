@@ -14,9 +14,9 @@ from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 
 THREE = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))

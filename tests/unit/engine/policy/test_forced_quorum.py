@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 with_majority = pytest.mark.parametrize("witnesses", [1, 0], ids=["two and a witness", "three nodes"])

@@ -12,9 +12,9 @@ from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, OnFail, ResourcePolicy
 from hbcore.model.events import CheckChanged
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.majority import MajoritySim, boot, cold_start
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_constraint
 from tests.support.sim.health_observer import status_of
 

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, GroupDef, Resource, ResourcePolicy
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.invariants.majority import MajorityChecker
 from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster, with_fence_devices
+from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.placement_cases import get_engine
 
 DB, APP = "httpd0", "httpd1"

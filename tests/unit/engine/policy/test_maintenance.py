@@ -16,9 +16,9 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, AllFail, CheckDef, CheckKind
 from hbcore.model.effects import StoredState
 from hbcore.model.events import OperationOutcome
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.sim.scenarios import lifecycle_scenario
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 
 PAIR = pytest.param(2, 0, id="two nodes")

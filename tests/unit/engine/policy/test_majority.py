@@ -18,8 +18,6 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, RELATIONS, SECOND, GuardMode
 from hbcore.model.effects import PublishReport, StoredState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeReport, OwnershipState
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.machine import SimMachine
 from tests.support.engine.majority import (
     DB,
     PROXY,
@@ -31,6 +29,8 @@ from tests.support.engine.majority import (
     nodes_running,
     run_exclusively,
 )
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.configs import (
     build_cluster,
     with_constraint,

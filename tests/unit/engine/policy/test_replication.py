@@ -18,8 +18,8 @@ from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, FenceDevic
 from hbcore.model.effects import OutdateReplica, RunOperation
 from hbcore.model.events import ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
-from hbcore.sim.cluster.daemon import AgentBehavior
 from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, replicated_config
+from tests.support.sim.cluster.daemon import AgentBehavior
 
 slow = pytest.mark.slow
 # The first tier runs each test with two nodes. The rules are the same with a witness, but ownership is not.

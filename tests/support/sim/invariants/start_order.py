@@ -21,7 +21,7 @@ from hbcore.model.effects import Effect, RecordStage, RunOperation, WriteRecord
 from hbcore.model.heartbeat import GroupRunState
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 
 class StartOrderChecker:

@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import StoredState
 from hbcore.model.events import WallClockRead
-from hbcore.sim import network_faults
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint
-from hbcore.sim.cluster.machine import REBOOT_NS, SimMachine
-from hbcore.sim.cluster.world import SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.network_faults import Undo
+from tests.support.sim import network_faults
+from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint
+from tests.support.sim.cluster.machine import REBOOT_NS, SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.network_faults import Undo
 
 KINDS_WITH_VARIANTS = frozenset({"heartbeats", "interface", "noise", "power", "disk", "agent", "ping"})
 HALT_POLL_NS = 100 * MS  # how often the init system checks whether hbcored has exited

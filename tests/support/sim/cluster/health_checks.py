@@ -13,7 +13,7 @@ from hbcore.model.config import MS, CheckDef
 from hbcore.model.events import CheckChanged, Event
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 # The time to the first result, divided by the node's number. The preferred node is slowest, which is the harder case.
 FIRST_RESULT_NS = 600 * MS

@@ -15,7 +15,7 @@ from hbcore.model.config import MANUAL_TAKEOVER
 from hbcore.model.effects import Effect, LogEvent, RunOperation
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 _FORCED_STOPS = frozenset({*OwnershipLoss, "abandoned"})
 

@@ -26,13 +26,13 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
 from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
-from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
-from hbcore.sim.cluster.drbd import SimReplica
-from hbcore.sim.cluster.kernel import SimKernel
-from hbcore.sim.cluster.pulse import SimPulse
+from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
+from tests.support.sim.cluster.drbd import SimReplica
+from tests.support.sim.cluster.kernel import SimKernel
+from tests.support.sim.cluster.pulse import SimPulse
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.world import SimWorld
 
 FIRST_KEEPALIVE_NS = 30 * MS  # from the daemon's start to its first keepalive, which precedes its imports
 DAEMON_STARTUP_NS = 250 * MS

@@ -20,10 +20,10 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.replication import ExclusionResult, PromotionMode, ReplicaState
-from hbcore.sim.cluster.drbd import SimReplica
+from tests.support.sim.cluster.drbd import SimReplica
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.daemon import SimDaemon
+    from tests.support.sim.cluster.daemon import SimDaemon
 
 COMMAND_NS = 20 * MS  # for one call of a DRBD tool
 RENEWAL_NS = 2 * SECOND  # how often a waiting handler asks again

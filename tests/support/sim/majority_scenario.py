@@ -2,7 +2,7 @@
 
 `draw_majority_plan` draws a `RunPlan` from a seed, with faults from the catalog in `faults`. `run_majority_plan`
 injects them, repairs everything, and then requires one owner for each group. The plan reproduces a run to the
-nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
+nanosecond. The invariants are in `tests.support.sim.invariants.majority`.
 """
 
 from __future__ import annotations
@@ -20,18 +20,18 @@ from hbcore.model.config import (
     ClusterConfig,
     Timing,
 )
-from hbcore.sim import faults
-from hbcore.sim.cluster.daemon import GATEWAY_MAC
-from hbcore.sim.cluster.drbd import recovery_limit_ns
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.network import find_service_interface
-from hbcore.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.invariants.checker import OwnerOverlap, Violation
-from hbcore.sim.invariants.majority import MajorityChecker
-from hbcore.sim.invariants.outages import SimOutage
-from hbcore.sim.rng import RandomStream
-from hbcore.sim.scenario import RunPlan
+from tests.support.sim import faults
+from tests.support.sim.cluster.daemon import GATEWAY_MAC
+from tests.support.sim.cluster.drbd import recovery_limit_ns
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.network import find_service_interface
+from tests.support.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.invariants.checker import OwnerOverlap, Violation
+from tests.support.sim.invariants.majority import MajorityChecker
+from tests.support.sim.invariants.outages import SimOutage
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.scenario import RunPlan
 
 FAULT_PHASE_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
 MEASURE_INTERVAL_S = 0.01

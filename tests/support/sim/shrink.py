@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from hbcore.model.config import MS
-from hbcore.sim.cluster.world import NetworkNoise
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.majority_scenario import run_majority_plan
-from hbcore.sim.run import run_plan
-from hbcore.sim.scenario import RunPlan
+from tests.support.sim.cluster.world import NetworkNoise
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.majority_scenario import run_majority_plan
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import RunPlan
 
 ROUNDING_UNITS_NS = (1000 * MS, 100 * MS, 10 * MS)
 MAX_SHRINK_RUNS = 400

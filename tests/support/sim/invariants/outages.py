@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.world import SimWorld
 
 
 class SimOutage(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""Queries for `hbctl simulate` and `hbctl replay`, which examine a node's configuration and recordings."""
+"""The query for `hbctl replay`, which examines a node's recordings."""
 
 from __future__ import annotations
 
@@ -7,10 +7,6 @@ from typing import Annotated
 from msgspec import Meta, Struct, field
 
 from hbcore.api.requests.base import QueryRequest
-
-
-class PrepareDrill(QueryRequest[bytes], frozen=True, kw_only=True):
-    """Return the cluster that `hbctl simulate drill` simulates, in a format that may change between releases."""
 
 
 class ReplayDecision(Struct, frozen=True):

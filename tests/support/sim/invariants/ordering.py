@@ -19,9 +19,9 @@ from hbcore.model.effects import Effect, PersistState, PublishReport, RunOperati
 from hbcore.model.heartbeat import OwnershipState
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
-    from hbcore.sim.cluster.world import SimWorld
-    from hbcore.sim.invariants.checker import OwnerOverlap
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
+    from tests.support.sim.invariants.checker import OwnerOverlap
 
 GUARD_REBUILD_LIMIT_NS = 100 * MS  # safety.md 6
 MAX_UNSERVED_NS = 3 * SECOND  # how long a group that is reported as running may be unreachable for clients

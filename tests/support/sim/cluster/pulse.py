@@ -35,7 +35,7 @@ from hbcore.model.heartbeat import Heartbeat
 from hbcore.model.renewal import GateUpdate, RenewalResult, RenewalToken
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 DAEMON_HANG_TIMEOUT_NS = 10 * SECOND  # hbcore.pulse.loop.HANG_TIMEOUT_NS
 MAX_QUEUED_DATAGRAMS = 4096  # per socket

@@ -16,15 +16,15 @@ from msgspec import Struct, field
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
-from hbcore.sim.cluster.daemon import SimDaemon
-from hbcore.sim.cluster.drbd import SimVolume
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.network import SimNetwork, find_service_interface
-from hbcore.sim.cluster.pulse import SimPulse
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.cluster.daemon import SimDaemon
+from tests.support.sim.cluster.drbd import SimVolume
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.network import SimNetwork, find_service_interface
+from tests.support.sim.cluster.pulse import SimPulse
+from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
-    from hbcore.sim.invariants.checker import InvariantChecker
+    from tests.support.sim.invariants.checker import InvariantChecker
 
 START_TIME_NS = 1000 * SECOND
 WIRE_LATENCY_NS = 300_000

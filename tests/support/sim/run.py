@@ -14,12 +14,12 @@ from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
-from hbcore.sim import faults
-from hbcore.sim.cluster.drbd import recovery_limit_ns
-from hbcore.sim.cluster.world import SimLogEntry, SimWorld
-from hbcore.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
-from hbcore.sim.invariants.outages import SimOutage
-from hbcore.sim.scenario import RunPlan
+from tests.support.sim import faults
+from tests.support.sim.cluster.drbd import recovery_limit_ns
+from tests.support.sim.cluster.world import SimLogEntry, SimWorld
+from tests.support.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
+from tests.support.sim.invariants.outages import SimOutage
+from tests.support.sim.scenario import RunPlan
 
 SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S = 0.5, 0.01
 MIN_STABLE_NS = 5 * SECOND  # the minimum time for which the recovered cluster is observed

@@ -39,16 +39,16 @@ from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
-from hbcore.sim.invariants.liveness import should_serve
-from hbcore.sim.invariants.manual_failover import ManualFailoverChecker
-from hbcore.sim.invariants.ordering import OrderingChecker
-from hbcore.sim.invariants.outages import OutageTracker
-from hbcore.sim.invariants.replication import ReplicationChecker
-from hbcore.sim.invariants.start_order import StartOrderChecker
+from tests.support.sim.invariants.liveness import should_serve
+from tests.support.sim.invariants.manual_failover import ManualFailoverChecker
+from tests.support.sim.invariants.ordering import OrderingChecker
+from tests.support.sim.invariants.outages import OutageTracker
+from tests.support.sim.invariants.replication import ReplicationChecker
+from tests.support.sim.invariants.start_order import StartOrderChecker
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 GAP_AFTERMATH_NS = 3 * SECOND  # how long a protection gap still excuses an overlap after its conditions end
 MAX_EFFECTS_PER_STEP = 256

@@ -17,11 +17,11 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, StaleData
 from hbcore.model.replication import DiskState, ExclusionResult, ReplicaState
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 TICK_NS = 200 * MS
 PING_TIMEOUT_NS = 500 * MS  # DRBD's default `ping-timeout`

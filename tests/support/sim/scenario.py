@@ -22,11 +22,11 @@ from hbcore.model.config import (
     Timing,
 )
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import AgentBehavior
-from hbcore.sim.cluster.network import find_service_interface
-from hbcore.sim.cluster.world import NetworkNoise
-from hbcore.sim.fault_spec import FaultSpec
-from hbcore.sim.rng import RandomStream
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.network import find_service_interface
+from tests.support.sim.cluster.world import NetworkNoise
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.rng import RandomStream
 
 NODE_NAMES = ("node1", "node2")
 PING_NODE_IP = "192.168.100.254"

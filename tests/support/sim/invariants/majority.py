@@ -13,11 +13,11 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
-from hbcore.sim.invariants.checker import InvariantChecker
-from hbcore.sim.invariants.ordering import OrderingChecker
+from tests.support.sim.invariants.checker import InvariantChecker
+from tests.support.sim.invariants.ordering import OrderingChecker
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 
 class MajorityChecker(InvariantChecker):

@@ -1,6 +1,6 @@
 """Inject and revert network faults: cut heartbeats, failed NICs, switches and ping nodes, noise and foreign hosts.
 
-The injectors follow the conventions described in `hbcore.sim.faults`.
+The injectors follow the conventions described in `tests.support.sim.faults`.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from hbcore.model.config import MS
 from hbcore.model.events import CarrierChanged
 from hbcore.model.heartbeat import Echo
-from hbcore.sim.cluster.machine import SimMachine
-from hbcore.sim.cluster.world import NetworkNoise, SimWorld
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import NetworkNoise, SimWorld
 
 if TYPE_CHECKING:
-    from hbcore.sim.fault_spec import FaultSpec
+    from tests.support.sim.fault_spec import FaultSpec
 
 Undo = Callable[[], None]
 

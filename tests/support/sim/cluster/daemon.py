@@ -52,14 +52,14 @@ from hbcore.model.events import (
     WatchdogStatus,
 )
 from hbcore.model.heartbeat import InterfaceInfo
-from hbcore.sim.cluster.drbd import TICK_NS
-from hbcore.sim.cluster.drbd_driver import SimDrbdDriver
-from hbcore.sim.cluster.health_checks import SimHealthChecks
-from hbcore.sim.cluster.pulse import SimPulse
-from hbcore.sim.invariants.hooks import HookChecker
+from tests.support.sim.cluster.drbd import TICK_NS
+from tests.support.sim.cluster.drbd_driver import SimDrbdDriver
+from tests.support.sim.cluster.health_checks import SimHealthChecks
+from tests.support.sim.cluster.pulse import SimPulse
+from tests.support.sim.invariants.hooks import HookChecker
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.machine import SimMachine
 
 UNIX_OFFSET_NS = 1_700_000_000 * SECOND
 # The time between a probe's requests, and the extra wait after the last one (see hbcore.host.neighbor.service).
@@ -71,7 +71,7 @@ STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
-MAX_START_HANG_NS = DEFAULT_RESOURCE_POLICY.start_ns  # a drill is shorter than the timeout of a long start
+MAX_START_HANG_NS = DEFAULT_RESOURCE_POLICY.start_ns  # a run is shorter than the timeout of a long start
 MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
     "start": OperationOutcome.FAILED,
     "stop": OperationOutcome.UNKNOWN,

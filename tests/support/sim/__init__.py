@@ -8,5 +8,5 @@ two nodes, `scenario` draws the plan from a seed, and `run` executes it: it inje
 waits for the cluster to recover. `majority_scenario` does both for a cluster that votes. `shrink` minimizes a failing
 plan of either kind.
 
-This package holds what `hbctl simulate drill` needs. The tests add other kinds of runs in tests/sim/scenarios.
+Other kinds of runs are in tests/sim/scenarios.
 """

@@ -12,8 +12,8 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import eligibility
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import SimMachine
-    from hbcore.sim.cluster.world import SimWorld
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 # While a stop is in progress or has failed, no other node may start the group.
 STOPPING_PHASES = (GroupPhase.STOPPING, GroupPhase.BLOCKED)

@@ -18,8 +18,8 @@ from hbcore.model.effects import LogEvent
 from hbcore.model.replication import DiskState
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.drbd import SimVolume
-    from hbcore.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.drbd import SimVolume
+    from tests.support.sim.cluster.machine import SimMachine
 
 LOST_WRITES, SPLIT_BRAINS = "DRBD volumes that lost writes", "DRBD split brains"  # counters
 
