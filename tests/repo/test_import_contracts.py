@@ -200,8 +200,8 @@ def test_every_source_folder_is_a_package_without_eager_project_imports() -> Non
     assert importing == {ROOT / "hbcore/messages"}
 
 
-def test_engine_and_sim_have_no_import_cycle_at_run_time() -> None:
-    """The contract against cycles skips these packages, because it counts imports for annotations too."""
+def test_engine_has_no_import_cycle_at_run_time() -> None:
+    """The contract against cycles skips this package, because it counts imports for annotations too."""
     graph = grimp.build_graph("hbcore", exclude_type_checking_imports=True, cache_dir=None)
     modules = graph.find_descendants("hbcore.engine")
     imports = {module: graph.find_modules_directly_imported_by(module) for module in modules}

@@ -1,8 +1,7 @@
 """Run one node in lockstep: the real `PulseCore` and `Engine` on the simulator's kernel, one tick at a time.
 
-A tick passes messages between pulse, the daemon and the kernel as tests/support/sim/cluster/machine.py does. Pending work is
-plain data instead of scheduled closures, so that codec.py can encode it. A frozen node does nothing while its queues
-fill.
+A tick passes messages between pulse, the daemon and the kernel as `SimMachine` does. Pending work is plain data
+instead of scheduled closures, so that codec.py can encode it. A frozen node does nothing while its queues fill.
 
 A tick is one keepalive interval. A probe round, a start and a stop each take one tick. Pings, disk writes and status
 checks take no time. For heartbeat latency, see pair.py.

@@ -180,7 +180,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
-    """Inject a random fault, except in two-node mode, which has protection gaps and is covered by `tests.support.sim.run`."""
+    """Inject a random fault, except in two-node mode, which has protection gaps and a scenario of its own."""
     if sum(rollout.is_in_two_node_mode(machine) for machine in rollout.world.machines) < 2:
         inject_random_fault(rollout.world, rng)
 

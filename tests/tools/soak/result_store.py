@@ -19,7 +19,7 @@ from msgspec import Struct
 from tests.tools.digest import RAW_RESULTS, current_commit, describe_machine, digest_sources
 
 RESULTS_FILE = RAW_RESULTS / "soak.jsonl"
-SIM_PACKAGES = ("model", "engine", "sim")
+SIM_DIRECTORIES = ("hbcore/model", "hbcore/engine", "tests/support/sim", "tests/sim/scenarios")
 DAEMON_PACKAGES = (
     "model",
     "engine",
@@ -86,7 +86,7 @@ TITLES = {
 def source_digest(kind: str) -> str:
     """Return a digest of the source that this kind of run depends on. Results for another digest are ignored."""
     if kind == "sim":
-        return digest_sources([*(f"hbcore/{package}/**/*.py" for package in SIM_PACKAGES), "tests/sim/scenarios/*.py"])
+        return digest_sources(f"{directory}/**/*.py" for directory in SIM_DIRECTORIES)
     return digest_sources(f"hbcore/{package}/**/*.py" for package in DAEMON_PACKAGES)
 
 
