@@ -52,6 +52,6 @@ def replay_path(
         world.schedule(last_ns, partial(apply_event, event))
     end_ns = world.now + last_ns + int(seconds * SECOND)
     while world.advance(end_ns):
-        checker.measure_outages()
+        checker.end_overlaps()
     checker.observe()
     return world, checker

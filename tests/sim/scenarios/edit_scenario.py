@@ -318,20 +318,9 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         world.run(rng.uniform(0, rng.choice((0.5, 3, 14))))
         if rng.chance(0.4):
             scenario.repair()
-    repair_ns = world.now - world.started_ns
     if not scenario.settle():
         checker.fail_convergence()
-    return MajorityRunResult(
-        seed,
-        len(world.machines),
-        checker.violations,
-        checker.counts,
-        [],
-        world.log if checker.violations else [],
-        world.now - world.started_ns,
-        repair_ns,
-        SETTLE_TIMEOUT_S * SECOND,
-    )
+    return MajorityRunResult.from_world(world, seed)
 
 
 if __name__ == "__main__":

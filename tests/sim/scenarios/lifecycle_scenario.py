@@ -610,27 +610,14 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         delay_ns = maintenance_rng.duration_ns(begin_ms, begin_ms + 2_000)
         world.schedule(delay_ns, partial(_maintenance, scenario, RandomStream(seed, f"maintenance {begin_ms}")))
     world.run(FAULT_PHASE_MS / 1000)
-    repair_ns = world.now - world.started_ns
     settled = _settle(scenario)
     if settled and any(machine.failing_checks for machine in world.machines):
         for machine in world.machines:
             machine.failing_checks.clear()
-        repair_ns, settled = world.now - world.started_ns, _settle(scenario)
+        settled = _settle(scenario)
     if not settled:
         world.checker.fail_convergence()
-    log = world.log if world.checker.violations else []
-    duration_ns = world.now - world.started_ns
-    return MajorityRunResult(
-        seed,
-        len(world.machines),
-        world.checker.violations,
-        world.checker.counts,
-        [],
-        log,
-        duration_ns,
-        repair_ns,
-        SETTLE_TIMEOUT_S * SECOND,
-    )
+    return MajorityRunResult.from_world(world, seed)
 
 
 def _end_maintenance(scenario: LifecycleScenario) -> bool:

@@ -260,20 +260,9 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     if rng.chance(0.4):
         world.schedule(rng.duration_ns(0, 8_000), rng.choice(servers).kill_daemon)
     _settle(world, checker, partial(_can_recover_alone, checker))
-    repair_ns = world.now - world.started_ns
     _repair(world, None, cut_replication=False)
     _settle(world, checker, lambda volume: not world.has_split_brain(volume.group))
-    return MajorityRunResult(
-        seed,
-        len(world.machines),
-        checker.violations,
-        checker.counts,
-        [],
-        world.log if checker.violations else [],
-        world.now - world.started_ns,
-        repair_ns,
-        SETTLE_TIMEOUT_S * SECOND,
-    )
+    return MajorityRunResult.from_world(world, seed)
 
 
 def _repair(world: SimWorld, dead_server: SimMachine | None, *, cut_replication: bool) -> None:

@@ -137,7 +137,7 @@ def run_scenario(
     end_ns = world.now + int(seconds * SECOND)
     owners: dict[str, list[int]] = {definition.name: [] for definition in plan.config.groups}
     while world.advance(end_ns):
-        checker.measure_outages()
+        checker.end_overlaps()
         for group, previous in owners.items():
             current = world.active_nodes(group)
             for index in (0, 1):

@@ -18,18 +18,15 @@ from hbcore.model.config import (
     MS,
     SECOND,
     ClusterConfig,
-    Timing,
 )
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import GATEWAY_MAC
-from tests.support.sim.cluster.drbd import recovery_limit_ns
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.network import find_service_interface
-from tests.support.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
+from tests.support.sim.cluster.world import NetworkNoise, SimWorld
 from tests.support.sim.fault_spec import FaultSpec
-from tests.support.sim.invariants.checker import OwnerOverlap, Violation
+from tests.support.sim.invariants.checker import Violation
 from tests.support.sim.invariants.majority import MajorityChecker
-from tests.support.sim.invariants.outages import SimOutage
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.scenario import RunPlan
 
@@ -70,31 +67,21 @@ _DURATIONS_MS = {
 
 
 class MajorityRunResult(Struct):
-    """The result of one majority, membership or lifecycle run.
-
-    Attributes:
-        counts: Coverage counters.
-        log: The event log; empty unless an invariant was violated.
-        repair_ns: The time of the final repair, relative to the start of the run.
-        settle_ns: The time after the repair within which every group had to run again.
-    """
+    """The result of a run with a `MajorityChecker`. `counts` has the coverage counters."""
 
     seed: int
     nodes: int
     violations: list[Violation]
     counts: Counter[str]
-    outages: list[SimOutage]
-    log: list[SimLogEntry]
-    duration_ns: int
-    repair_ns: int
-    settle_ns: int = SETTLE_NS
-    overlaps: tuple[OwnerOverlap, ...] = ()
+
+    @classmethod
+    def from_world(cls, world: SimWorld, seed: int) -> MajorityRunResult:
+        return cls(seed, len(world.machines), world.checker.violations, world.checker.counts)
 
 
 def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
     """Draw boot times, clock errors, noise and up to nine faults for a cluster."""
-    time_scale = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
-    rng = RandomStream(seed, "trial", time_scale)
+    rng = RandomStream(seed, "trial")
     ppm = tuple(rng.uniform(-500, 500) for _ in config.nodes)
     offset_ns = tuple(rng.duration_ns(0, 3_600_000) for _ in config.nodes)
     noise = NetworkNoise()
@@ -103,9 +90,9 @@ def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
     boot_times_ns = tuple(rng.duration_ns(0, 300 if rng.chance(0.8) else 5_000) for _ in config.nodes)
     specs: list[FaultSpec] = []
     for number in range(int(rng.uniform(0, 9))):
-        fault_rng = RandomStream(seed, f"fault {number}", time_scale)
-        specs += draw_fault(fault_rng, config, int(2 * SECOND * time_scale) + fault_rng.duration_ns(0, 12_000))
-    switch_rng = RandomStream(seed, "switch", time_scale)
+        fault_rng = RandomStream(seed, f"fault {number}")
+        specs += draw_fault(fault_rng, config, 2 * SECOND + fault_rng.duration_ns(0, 12_000))
+    switch_rng = RandomStream(seed, "switch")
     if switch_rng.chance(0.4):
         specs += _draw_switch_failure(switch_rng, config)
     return RunPlan(
@@ -116,7 +103,6 @@ def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
         noise=noise,
         boot_times_ns=boot_times_ns,
         faults=tuple(sorted(specs, key=lambda fault: fault.at_ns)),
-        time_scale=time_scale,
     )
 
 
@@ -171,7 +157,6 @@ def run_majority_plan(plan: RunPlan, *, on_start: Callable[[SimWorld], None] | N
     """Execute a plan, then repair and verify the cluster. `on_start` is called with the world before the run begins."""
     checker = MajorityChecker()
     world = SimWorld(plan.config, checker, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
-    world.configure_drbd(protected=plan.drbd_protected)
     world.noises[0] = replace(plan.noise)
     if not plan.config.trusts_arp:
         _answer_arp_from_table(world, RandomStream(plan.seed, "arp table"))
@@ -181,9 +166,8 @@ def run_majority_plan(plan: RunPlan, *, on_start: Callable[[SimWorld], None] | N
         world.schedule(boot_ns, machine.boot)
     for fault in plan.faults:
         world.schedule(fault.at_ns, partial(inject_if_applicable, world, fault))
-    run_measured(world, int(FAULT_PHASE_NS * plan.time_scale))
-    settle_ns = int(SETTLE_NS * plan.time_scale) + recovery_limit_ns(plan.config)
-    return repair_and_verify(world, checker, plan.seed, settle_ns)
+    run_measured(world, FAULT_PHASE_NS)
+    return repair_and_verify(world, checker, plan.seed, SETTLE_NS)
 
 
 def _answer_arp_from_table(world: SimWorld, rng: RandomStream) -> None:
@@ -200,8 +184,6 @@ def repair_and_verify(
 
     `nodes` limits the repair to these machines, as in `repair_all`.
     """
-    repair_ns = world.now - world.started_ns
-    checker.outages.close_unresolved(world)
     repair_all(world, nodes)
     run_measured(world, settle_ns)
     for group in world.config.groups:
@@ -211,26 +193,15 @@ def repair_and_verify(
                 group.name,
                 f"expected one owner after repair, found {world.active_nodes(group.name)}: {checker.describe_state()}",
             )
-    log = world.log if checker.violations else []
-    return MajorityRunResult(
-        seed,
-        len(world.machines),
-        checker.violations,
-        checker.counts,
-        checker.outages.recorded,
-        log,
-        world.now - world.started_ns,
-        repair_ns,
-        settle_ns,
-    )
+    return MajorityRunResult.from_world(world, seed)
 
 
 def run_measured(world: SimWorld, duration_ns: int) -> None:
-    """Advance the world by `duration_ns`, sampling owners and outages every `MEASURE_INTERVAL_S`."""
+    """Advance the world by `duration_ns`, sampling the owners every `MEASURE_INTERVAL_S`."""
     end_ns = world.now + duration_ns
     while world.now < end_ns:
         world.run(MEASURE_INTERVAL_S)
-        world.checker.measure_outages()
+        world.checker.observe()
 
 
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:

@@ -16,12 +16,11 @@ _GOLDEN_GAMMA = 0x9E3779B97F4A7C15  # splitmix64 (Steele, Lea, Flood 2014)
 
 
 class RandomStream:
-    """A stream of random values. `time_scale` multiplies the results of `duration_ns`."""
+    """A stream of random values."""
 
-    __slots__ = ("_draws", "_key", "_time_scale")
+    __slots__ = ("_draws", "_key")
 
-    def __init__(self, seed: int, name: str, time_scale: float = 1.0) -> None:
-        self._time_scale = time_scale
+    def __init__(self, seed: int, name: str) -> None:
         self._key = (seed * 0xD1342543DE82EF95 + zlib.crc32(name.encode()) * _GOLDEN_GAMMA) & _MASK
         self._draws = 0
 
@@ -40,7 +39,7 @@ class RandomStream:
         return low + (high - low) * self.random()
 
     def duration_ns(self, low_ms: float, high_ms: float) -> int:
-        return int(self.uniform(low_ms, high_ms) * 1_000_000 * self._time_scale)
+        return int(self.uniform(low_ms, high_ms) * 1_000_000)
 
     def choice(self, choices: Sequence[T]) -> T:
         return choices[int(self.random() * len(choices))]

@@ -16,12 +16,11 @@ from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
 from tests.support.sim import faults
 from tests.support.sim.cluster.drbd import recovery_limit_ns
-from tests.support.sim.cluster.world import SimLogEntry, SimWorld
+from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
-from tests.support.sim.invariants.outages import SimOutage
 from tests.support.sim.scenario import RunPlan
 
-SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S = 0.5, 0.01
+SAMPLE_INTERVAL_S = 0.5
 MIN_STABLE_NS = 5 * SECOND  # the minimum time for which the recovered cluster is observed
 MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 OPERATOR_DELAY_NS = 3 * SECOND  # from the final repair until the operator clears all overrides
@@ -33,36 +32,11 @@ class TwoNodeRunResult(Struct):
     Attributes:
         overlaps: The periods with two owners, including those that a protection gap excuses.
         counts: Coverage counters.
-        log: The event log; empty unless an invariant was violated.
-        outages: The outages; empty unless they were measured.
-        duration_ns: The simulated length of the run.
     """
 
-    plan: RunPlan
     violations: list[Violation]
     overlaps: list[OwnerOverlap]
     counts: Counter[str]
-    log: list[SimLogEntry]
-    outages: list[SimOutage]
-    duration_ns: int
-
-    @property
-    def passed(self) -> bool:
-        return not self.violations
-
-    @property
-    def seed(self) -> int:
-        return self.plan.seed
-
-    @property
-    def repair_ns(self) -> int:
-        """The time of the final repair, relative to the start of the run."""
-        return self.plan.repair_ns
-
-    @property
-    def settle_ns(self) -> int:
-        """The time that the cluster was allowed for recovery after the final repair."""
-        return settle_limit_ns(self.plan)
 
 
 def run_plan(
@@ -70,7 +44,6 @@ def run_plan(
     *,
     on_start: Callable[[SimWorld], None] | None = None,
     fail_fast: bool = False,
-    measure_outages: bool = False,
 ) -> TwoNodeRunResult:
     """Execute a plan and check the invariants.
 
@@ -78,7 +51,6 @@ def run_plan(
         plan: The cluster and its faults.
         on_start: Called with the world before the run begins.
         fail_fast: End the run early if an invariant is violated before the final repair.
-        measure_outages: Record outages, by sampling the active nodes every 10 ms (times the plan's `time_scale`).
     """
     checker = InvariantChecker(check_accuracy=plan.check_accuracy, aftermath_ns=int(GAP_AFTERMATH_NS * plan.time_scale))
     world = build_world(plan, checker)
@@ -91,14 +63,11 @@ def run_plan(
         world.schedule(fault.at_ns, partial(faults.inject, world, fault))
     checker.takeover_limit_ns = takeover_limit_ns(plan)
     while world.now < started_ns + plan.repair_ns and not (fail_fast and checker.violations):
-        _run_measured(
-            world, SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S * plan.time_scale if measure_outages else SAMPLE_INTERVAL_S
-        )
+        world.run(SAMPLE_INTERVAL_S)
         checker.check_liveness()
     if fail_fast and checker.violations:
-        return _build_result(plan, checker, world, started_ns)
+        return TwoNodeRunResult(checker.violations, checker.overlaps, checker.counts)
     checker.check_memory_bounds()
-    checker.outages.close_unresolved(world)
     faults.repair_all(world)
     for _ in range(round(OPERATOR_DELAY_NS / SECOND / SAMPLE_INTERVAL_S)):
         world.run(SAMPLE_INTERVAL_S)
@@ -109,30 +78,7 @@ def run_plan(
     world.run_until(max(started_ns + plan.duration_ns, world.now + MIN_STABLE_NS))
     checker.observe()
     checker.check_memory_bounds()
-    return _build_result(plan, checker, world, started_ns)
-
-
-def _build_result(plan: RunPlan, checker: InvariantChecker, world: SimWorld, started_ns: int) -> TwoNodeRunResult:
-    log = world.log if checker.violations else []
-    return TwoNodeRunResult(
-        plan,
-        checker.violations,
-        checker.overlaps,
-        checker.counts,
-        log,
-        checker.outages.recorded,
-        world.now - started_ns,
-    )
-
-
-def _run_measured(world: SimWorld, seconds: float, interval_s: float) -> None:
-    """Advance by `seconds` and sample outages every `interval_s`, if that is shorter than `seconds`."""
-    if interval_s >= seconds:
-        world.run(seconds)
-        return
-    for _ in range(round(seconds / interval_s)):
-        world.run(interval_s)
-        world.checker.measure_outages()
+    return TwoNodeRunResult(checker.violations, checker.overlaps, checker.counts)
 
 
 def build_world(plan: RunPlan, checker: InvariantChecker) -> SimWorld:

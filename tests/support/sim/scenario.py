@@ -33,7 +33,6 @@ PING_NODE_IP = "192.168.100.254"
 RUN_DURATION_NS = 120 * SECOND  # extended if recovery takes longer
 REPAIR_AT_NS = 75 * SECOND
 FAULTS_END_NS = REPAIR_AT_NS - SECOND
-SLOWEST_UNSCALED_TIMING = PROFILES["vm"]  # runs of slower clusters are stretched in proportion
 SERVICE_INTERFACE, HEARTBEAT_INTERFACE = "eth0", "eth1"
 
 
@@ -52,7 +51,7 @@ class RunPlan(Struct, frozen=True):
         agent: The initial behavior of all scripts.
         check_accuracy: Check invariant L3. No fault in such a plan justifies declaring a node lost.
         drbd_protected: DRBD has the recommended configuration on both nodes, instead of its default policy.
-        time_scale: The factor by which the run is stretched for a cluster with long timeouts.
+        time_scale: The factor by which the length of the run is multiplied.
     """
 
     seed: int
@@ -87,56 +86,39 @@ class FaultTarget(Struct, frozen=True):
         config: The cluster.
         devices: The network segments that can fail.
         fault_weights: The relative frequency of each kind of fault.
-        time_scale: As in `RunPlan`.
     """
 
     config: ClusterConfig
     devices: tuple[str, ...]
     fault_weights: dict[str, float]
-    time_scale: float
-
-    def draw_duration_ns(self, rng: RandomStream, low_ms: float, high_ms: float) -> int:
-        return int(rng.duration_ns(low_ms, high_ms) * self.time_scale)
 
 
-def draw_plan(
-    seed: int, config: ClusterConfig | None = None, supports_guard: tuple[bool, bool] = (True, True)
-) -> RunPlan:
+def draw_plan(seed: int, config: ClusterConfig | None = None) -> RunPlan:
     """Draw the plan for a seed.
 
     Args:
         seed: Determines all random choices.
         config: The cluster, which needs at least one group. If None, a cluster is drawn too.
-        supports_guard: Whether each kernel supports the guard. Used only with `config`.
     """
     rng = RandomStream(seed, "plan")
     has_config = config is not None
     config = config or _draw_config(RandomStream(seed, "config"))
     service_interface, fault_weights = (
-        (find_service_interface(config), _applicable_fault_weights(config, supports_guard))
+        (find_service_interface(config), _applicable_fault_weights(config))
         if has_config
         else (SERVICE_INTERFACE, _FAULT_WEIGHTS)
-    )
-    timing = config.timing
-    time_scale = max(
-        1.0,
-        timing.deadtime_ns / SLOWEST_UNSCALED_TIMING.deadtime_ns,
-        timing.initdead_ns / SLOWEST_UNSCALED_TIMING.initdead_ns,
     )
     target = FaultTarget(
         config,
         tuple(dict.fromkeys([*(link.device for link in config.links), service_interface])),
         fault_weights,
-        time_scale,
     )
     check_accuracy = rng.chance(0.12)
     noisy = rng.chance(0.4)
     # Four lost heartbeats in a row make a deadtime, so checking L3 needs a lower loss rate.
     loss = rng.uniform(0, 0.004 if check_accuracy else 0.05)
     noise = NetworkNoise(loss, rng.uniform(0, 0.05), rng.uniform(0, 5)) if noisy else NetworkNoise()
-    boot_delay_ns = (
-        target.draw_duration_ns(rng, 200, 30_000) if rng.chance(0.3) and not check_accuracy else rng.duration_ns(0, 300)
-    )
+    boot_delay_ns = rng.duration_ns(200, 30_000) if rng.chance(0.3) and not check_accuracy else rng.duration_ns(0, 300)
     boot_times_ns = (0, boot_delay_ns) if rng.chance(0.5) else (boot_delay_ns, 0)
     no_drift = rng.chance(0.1)
     return RunPlan(
@@ -146,13 +128,12 @@ def draw_plan(
         offset_ns=(rng.duration_ns(0, 3_600_000), rng.duration_ns(0, 3_600_000)),
         noise=noise,
         has_neighbors=rng.chance(0.5),
-        supports_guard=(rng.chance(0.96), rng.chance(0.96)) if not has_config else supports_guard,
+        supports_guard=(rng.chance(0.96), rng.chance(0.96)) if not has_config else (True, True),
         boot_times_ns=boot_times_ns,
         disk_latency_ns=(rng.duration_ns(0.2, 20), rng.duration_ns(0.2, 20)),
         agent=AgentBehavior(rng.duration_ns(5, 900), rng.duration_ns(5, 900)),
         faults=_draw_faults(seed, target, check_accuracy=check_accuracy),
         check_accuracy=check_accuracy,
-        time_scale=time_scale,
     )
 
 
@@ -237,14 +218,12 @@ _FAULT_WEIGHTS = {
     "agent": 0.8,
     "command": 2.0,
 }
-_DRBD_FAULT_WEIGHTS = {"replication": 3.0}
 _FOLLOW_UP_FAULTS = {  # kind -> (probability of a follow-up fault, its possible kinds)
     "foreign": (0.7, ("power", "kill-hbcored")),
     "agent": (0.7, ("power", "shutdown")),
     "disk": (0.7, ("power",)),
     "flush": (0.7, ("freeze",)),
     "ping": (0.7, ("power",)),
-    "replication": (0.7, ("power",)),
     "command": (0.7, ("power",)),
     "power": (0.4, ("fence",)),
 }
@@ -272,13 +251,13 @@ _CRASH_POINT_EFFECTS = (
 )
 
 
-def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool, bool]) -> dict[str, float]:
+def _applicable_fault_weights(config: ClusterConfig) -> dict[str, float]:
     """Return the relative frequency of each kind of fault that can affect this cluster.
 
     The other kinds are omitted, because injecting them would count as coverage without testing anything.
     """
     has_addresses = any(group.addresses for group in config.groups)
-    gated = any(group.is_gated for group in config.groups) and any(supports_guard)
+    gated = any(group.is_gated for group in config.groups)
     has_scripts = any(resource.agent == "script" for group in config.groups for resource in group.resources)
     applicable = {
         "ping": bool(config.pings),
@@ -289,8 +268,7 @@ def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool,
         "flush": gated,
         "renew-pause": gated,
     }
-    weights = {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
-    return weights | _DRBD_FAULT_WEIGHTS if any(group.drbd_resources for group in config.groups) else weights
+    return {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
 
 
 def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tuple[FaultSpec, ...]:
@@ -302,13 +280,11 @@ def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tup
     if check_accuracy and kinds == [("power", 1.0)]:
         kinds = [("command", 1.0)]
     count = int(rng.uniform(1, 9))
-    start_ns = target.draw_duration_ns(rng, 1_000, 20_000)
+    start_ns = rng.duration_ns(1_000, 20_000)
     burst = rng.chance(0.5)  # faults close together, so that one hits the consequences of another
     faults = []
     for number in range(count):
-        at_ns = start_ns + (
-            target.draw_duration_ns(rng, 0, 4_000) if burst else target.draw_duration_ns(rng, 0, 50_000)
-        )
+        at_ns = start_ns + (rng.duration_ns(0, 4_000) if burst else rng.duration_ns(0, 50_000))
         fault_rng = RandomStream(seed, f"fault {number}")
         fault = _draw_fault(fault_rng, at_ns, rng.weighted_choice(kinds), target, check_accuracy=check_accuracy)
         faults.append(fault)
@@ -323,7 +299,7 @@ def _draw_follow_up(rng: RandomStream, fault: FaultSpec, kind: str, target: Faul
 
     The kind "fence" is an operator's confirmation, on the other node, that the failed node is off.
     """
-    earliest_ns = fault.at_ns + target.draw_duration_ns(rng, 50, 3_000)
+    earliest_ns = fault.at_ns + rng.duration_ns(50, 3_000)
     follow_up = _draw_fault(rng, earliest_ns, "command" if kind == "fence" else kind, target, check_accuracy=False)
     if kind == "fence":
         follow_up = replace(follow_up, detail=kind)
@@ -337,13 +313,13 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
     node = int(rng.random() * 2)
     device = rng.choice(target.devices)
     durations = (
-        target.draw_duration_ns(rng, 20, 900),
-        target.draw_duration_ns(rng, 600, 4_000),
-        target.draw_duration_ns(rng, 3_000, 25_000),
+        rng.duration_ns(20, 900),
+        rng.duration_ns(600, 4_000),
+        rng.duration_ns(3_000, 25_000),
         0,
     )
     duration_ns = rng.weighted_choice(list(zip(durations, (2.0, 3.0, 3.0, 1.0), strict=True)))
-    duration_ns = min(duration_ns, max(0, int(FAULTS_END_NS * target.time_scale) - at_ns))
+    duration_ns = min(duration_ns, max(0, FAULTS_END_NS - at_ns))
     detail, amount = "", 0
     match kind:
         case "heartbeats":

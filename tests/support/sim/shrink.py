@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
@@ -23,24 +23,11 @@ def first_violation(plan: RunPlan) -> str:
     return result.violations[0].invariant if result.violations else ""
 
 
-def shrink_plan(
-    plan: RunPlan,
-    *,
-    fails: Callable[[RunPlan], bool] | None = None,
-    on_progress: Callable[[int], None] = lambda _: None,
-) -> RunPlan:
-    """Return the simplest plan found that fails in the same way, or `plan` itself if it does not fail.
-
-    Args:
-        plan: The failing plan.
-        fails: Tests whether a candidate still fails. By default, it must violate the same invariant first.
-        on_progress: Called before each attempt with the number of attempts so far, including that one.
-    """
-    if fails is None:
-        invariant = first_violation(plan)
-        if not invariant:
-            return plan
-        fails = lambda candidate: first_violation(candidate) == invariant  # noqa: E731
+def shrink_plan(plan: RunPlan) -> RunPlan:
+    """Return the simplest plan found that violates the same invariant first, or `plan` itself if it does not fail."""
+    invariant = first_violation(plan)
+    if not invariant:
+        return plan
     runs_left = MAX_SHRINK_RUNS
 
     def try_candidate(candidate: RunPlan) -> bool:
@@ -48,8 +35,7 @@ def shrink_plan(
         if not runs_left:
             return False
         runs_left -= 1
-        on_progress(MAX_SHRINK_RUNS - runs_left)
-        return fails(candidate)
+        return first_violation(candidate) == invariant
 
     improved = True
     while improved and runs_left:

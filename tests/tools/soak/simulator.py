@@ -96,8 +96,17 @@ def run_seed(name: str, seed: int, revision: str) -> Outcome:
     violations = [f"{violation.invariant}: {violation.text}" for violation in result.violations[:1]]
     violations += observers[0].violations[:1]
     counts = {key: count for key, count in result.counts.items() if key.startswith("fault ") or key in EVENTS}
-    gaps = [overlap.gap for overlap in result.overlaps]
-    return Outcome(name, seed, revision, len(worlds[0].machines), result.duration_ns / SECOND, violations, gaps, counts)
+    gaps = [overlap.gap for overlap in worlds[0].checker.overlaps]
+    return Outcome(
+        name,
+        seed,
+        revision,
+        len(worlds[0].machines),
+        (worlds[0].now - worlds[0].started_ns) / SECOND,
+        violations,
+        gaps,
+        counts,
+    )
 
 
 class Violation(Struct):

@@ -17,7 +17,7 @@ from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import EDITED_HERE, SCRIPT_MISSING
 from hbcore.model.commands import Command
-from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, NEVER, SECOND, GroupDef
+from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
     FenceNode,
@@ -71,7 +71,6 @@ STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
-MAX_START_HANG_NS = DEFAULT_RESOURCE_POLICY.start_ns  # a run is shorter than the timeout of a long start
 MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
     "start": OperationOutcome.FAILED,
     "stop": OperationOutcome.UNKNOWN,
@@ -409,8 +408,7 @@ class SimDaemon:
         if agent.is_missing:
             self._schedule_result(STATUS_CHECK_NS, run, MISSING_AGENT_OUTCOMES[run.operation])
         elif run.operation in agent.hanging:
-            timeout_ns = min(run.timeout_ns, MAX_START_HANG_NS) if run.is_long_start else run.timeout_ns
-            self._schedule_result(timeout_ns, run, OperationOutcome.UNKNOWN)
+            self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif agent.lacks_software:
             outcome = OperationOutcome.STOPPED if run.operation == "status" else OperationOutcome.FAILED
             refusal = OperationFinished(run.op, outcome, is_hard_error=True)

@@ -42,7 +42,6 @@ from hbcore.model.heartbeat import NodeMode
 from tests.support.sim.invariants.liveness import should_serve
 from tests.support.sim.invariants.manual_failover import ManualFailoverChecker
 from tests.support.sim.invariants.ordering import OrderingChecker
-from tests.support.sim.invariants.outages import OutageTracker
 from tests.support.sim.invariants.replication import ReplicationChecker
 from tests.support.sim.invariants.start_order import StartOrderChecker
 
@@ -96,7 +95,6 @@ class InvariantChecker:
     counts: Counter[str] = field(default_factory=Counter)
     check_accuracy: bool = True  # check L3; valid only if no injected fault justifies declaring a node lost
     stable_since_ns: int = 0  # check L2 from this time on; 0 disables it
-    outages: OutageTracker = field(default_factory=OutageTracker)
     aftermath_ns: int = GAP_AFTERMATH_NS
     takeover_limit_ns: int = 0  # for L1: how long a healthy node may take to serve a group that its peer cannot
     _eligible_since_ns: dict[tuple[int, str], int] = field(default_factory=dict)
@@ -168,7 +166,7 @@ class InvariantChecker:
         Call this when a fault begins or ends.
         """
         world = self.world
-        self._end_overlaps()
+        self.end_overlaps()
         network = world.network
         now = world.now
         powered = [machine for machine in world.machines if machine.powered]
@@ -210,7 +208,7 @@ class InvariantChecker:
         """
         return not (machine.pulse_core and machine.pulse_core.last_heard_ns)
 
-    def _end_overlaps(self) -> None:
+    def end_overlaps(self) -> None:
         for overlap in self.overlaps:
             if not overlap.until_ns and len(self.world.active_nodes(overlap.group)) < 2:
                 overlap.until_ns = self.world.now
@@ -355,7 +353,7 @@ class InvariantChecker:
         Also check that periods with two owners end, and that running groups respond.
         """
         world = self.world
-        self._end_overlaps()
+        self.end_overlaps()
         for overlap in self.overlaps:
             self.ordering.check_overlap_ends(world, overlap, self.takeover_limit_ns)
         for machine in world.machines:
@@ -376,11 +374,6 @@ class InvariantChecker:
                         f"{machine.name} is eligible but has not started the group: "
                         + ", ".join(self.describe_state()),
                     )
-
-    def measure_outages(self) -> None:
-        """Take a sample for measuring outages and overlaps. The interval between calls is their resolution."""
-        self._end_overlaps()
-        self.outages.measure(self.world)
 
     # -- Final checks --------------------------------------------------------------------------------------------------
 

@@ -64,10 +64,6 @@ class MajorityChecker(InvariantChecker):
             elif not owners:
                 self.unserved_since_ns.setdefault(group.name, self.world.now)
 
-    def measure_outages(self) -> None:
-        self.observe()
-        self.outages.measure(self.world)
-
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         self.check_single_owner(machine, renewal.group)
 
