@@ -85,7 +85,7 @@ soak: ## run the soak tests and the simulator's long run (hours; resumes; ARGS="
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
-	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.simulator)
+	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.simulator --record)
 
 chaos: ## inject random faults into two real clusters and check a shared write ledger (root; 2 h; resumes; ARGS="--minutes 10")
 	@scripts/setup test

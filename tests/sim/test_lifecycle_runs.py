@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.scenarios import lasting_fault_scenario, lifecycle_scenario
+from tests.sim.scenarios import lifecycle_scenario
 
 
 @pytest.mark.system
@@ -42,8 +42,3 @@ def test_cluster_converges_after_a_snapshot_has_erased_an_edit(seed: int) -> Non
 
 def test_failed_probe_causes_no_stop_in_maintenance() -> None:
     assert lifecycle_scenario.run_seed(5612).violations == []
-
-
-@pytest.mark.system
-def test_node_that_sends_only_arp_gives_way_after_a_restart_of_hbcored() -> None:
-    assert lasting_fault_scenario.run_seed(654).violations == []

@@ -23,7 +23,8 @@ def test_majority_cluster_keeps_a_single_owner_under_random_faults(
 ) -> None:
     """The "changes" variant also adds and removes nodes.
 
-    `python -m tests.sim SEED --majority` replays one run. test_split_brain.py checks seeds 1 and 2 of "many".
+    `python -m tests.sim majority SEED --full-mix` replays one run.
+    test_split_brain.py checks seeds 1 and 2 of "many".
     """
     counts = Counter[str]()
     violations = list[str]()

@@ -31,7 +31,7 @@ def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) 
     )
     batch = run_batch([*range(runs), *itertools.islice(failing_starts, (runs + 10) // 20)])
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
-    assert not batch.violations, "`python -m tests.sim SEED --shrink` prints a minimal failing run"
+    assert not batch.violations, "`python -m tests.sim two-node SEED --full-mix --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
 
 

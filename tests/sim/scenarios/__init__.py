@@ -1,7 +1,9 @@
-"""Kinds of simulator runs that only the tests use, on the simulated cluster of `tests.support.sim`.
+"""Kinds of simulator runs, on the simulated cluster of `tests.support.sim`.
 
-`scenario_file` runs a handwritten two-node scenario. The others draw a run from a seed: `random_cluster` for three or
-more nodes, `membership_scenario` for changes of the node list, `lifecycle_scenario` for edits and moves of an exclusive
-group, `edit_scenario` for the ways to change the configuration, `replication_scenario` for DRBD, and
-`lasting_fault_scenario` for failovers that must not need a repair.
+`scenario_file` runs a handwritten two-node scenario. The others draw a run from a seed, and `registry` lists them:
+`lasting_fault_scenario` for the operation of groups of any shape, `edit_scenario` for the ways to change the
+configuration, `lifecycle_scenario` for a database that is also handled by hand, `replication_scenario` for DRBD,
+`random_cluster` for up to seven nodes, and `membership_scenario` for changes of the node list.
+
+A `Swarm` limits each run to a few features. Add new faults and commands to `actions`, and kinds of groups to `shapes`.
 """

@@ -95,9 +95,17 @@ class SimConfigFollower:
     def has_edits(self) -> bool:
         return self.files != self.head.files
 
+    @property
+    def _is_responsive(self) -> bool:
+        return self.machine.engine is not None and self.machine.awake and not self.machine.daemon_hung
+
+    def is_valid(self, files: SimFiles) -> bool:
+        """False if validation on this node would refuse the files, because they need an agent that it lacks."""
+        return self.machine.name in files.config.witnesses or not self.machine.lacks_agent(*files.config.groups)
+
     def can_reach(self, other: SimConfigFollower) -> bool:
         """True if a request from this machine gets a reply from the daemon of `other`."""
-        if self.machine.engine is None or other.machine.engine is None:
+        if not self._is_responsive or not other._is_responsive:
             return False
         has_path = self.machine.world.network.has_heartbeat_path
         ends = (self.machine.index, other.machine.index)
@@ -136,7 +144,8 @@ class SimConfigFollower:
         machine.world.schedule(self._rng.duration_ns(5, 700), self._poll)
         self.reports_divergence = False
         for step in (self._load_head, self._inspect_files, self._follow_peers):
-            if machine.engine is not None and not machine.leaving:  # each step may reach a crash point
+            # Each step may reach a crash point.
+            if machine.engine is not None and self._is_responsive and not machine.leaving:
                 step(machine.engine)
 
     def _load_head(self, engine: Engine) -> None:
@@ -185,7 +194,7 @@ class SimConfigFollower:
     def _take_step(self, step: SyncStep) -> bool:
         if step.action is SyncAction.FETCH:
             peer = self.peers[step.node]
-            if not self.can_reach(peer):
+            if not self.can_reach(peer) or not self.is_valid(peer.head.files):
                 return False
             is_committed = self.commit(peer.head, peer.history[:-1])
             self.reports_divergence |= not is_committed

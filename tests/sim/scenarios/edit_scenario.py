@@ -3,8 +3,6 @@
 The clusters have two nodes, two and a witness, or three, and most have fence devices. After the repair, the nodes
 must agree on a version or report a divergence, which the operator ends with `config apply --force`. Exactly the
 configured resources must then run (L1). The other invariants are in `tests.sim.scenarios.edit_invariants`.
-
-`python -m tests.sim.scenarios.edit_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -21,32 +19,34 @@ from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.timing import PROFILES
+from tests.sim.scenarios import actions, recovery
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit
-from tests.sim.scenarios.printing import print_run
 from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
 TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most of a run's cost
 CRASH_EFFECTS = frozenset({"persist-state", "write-record", "run-operation", "publish-report"})
 FAULTS = ("kill-daemon", "kill-pulse", "crash-point", "reload", "partition", "unplug", "power", "blackout", "shutdown")
 SETTLE_TIMEOUT_S = 40
+REJOIN_S = 15
 CLEANUP_DELAY_S = 20  # the stops work again by then, and fencing has had its turn
 
 
 class EditScenario:
     """One cluster and its operator. `size` is the number of nodes, or 0 to take it from `TOPOLOGIES`."""
 
-    def __init__(self, seed: int, *, has_fencing: bool = True, size: int = 0) -> None:
+    def __init__(self, seed: int, *, has_fencing: bool = True, size: int = 0, swarm: Swarm = FULL_MIX) -> None:
         self.rng = rng = RandomStream(seed, "edits")
         default_size, witnesses = TOPOLOGIES[seed % len(TOPOLOGIES)]
         self._network_rng = RandomStream(seed, "cuts")
@@ -57,11 +57,12 @@ class EditScenario:
         groups = [build_group(servers, ADDRESSES[0], SERVICES["fs"][0], SERVICES["db"][0])]
         if rng.chance(0.4):
             groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
+        groups = _vary_groups(groups, swarm)
         files = SimFiles(replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3)))
         self.checker = EditChecker()
         self.checker.allow_overlaps(files.config)
         all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
-        self.world = world = SimWorld(replace(files.config, groups=all_groups), self.checker, seed=seed)
+        self.world = world = SimWorld(replace(files.config, groups=all_groups), self.checker, seed=seed, swarm=swarm)
         world.shared_services = {
             one.name: (kind, one.name) for kind in SERVICES for one in SERVICES[kind] if one.is_service
         }
@@ -81,6 +82,10 @@ class EditScenario:
     def edit(self) -> None:
         """Make an edit by command or by hand on one server, by hand on all nodes, or another one on each server."""
         rng = self.rng
+        if self.world.swarm.enables("commands-only", 0.4):
+            console = rng.choice([server for server in self.servers if server.machine.engine] or self.servers)
+            self.apply(console, self._draw_files(console))
+            return
         if rng.chance(0.15):
             for server in self.servers:
                 server.files = self._draw_files(server)
@@ -100,10 +105,10 @@ class EditScenario:
             self.world.schedule(rng.duration_ns(0, 500), partial(self._apply_edited_files, node))
 
     def _draw_files(self, node: SimConfigFollower) -> SimFiles:
-        if len(node.history) > 1 and self.rng.chance(0.15):
+        if len(node.history) > 1 and self.rng.chance(0.6 if self.world.swarm.enables("undo", 0.25) else 0.15):
             self.checker.count("edit undo")
             return node.history[-2].files
-        kind, config = draw_edit(node.files.config, self.rng)
+        kind, config = draw_edit(node.files.config, self.rng, self.world.swarm)
         self.checker.count(f"edit {kind}")
         return SimFiles(config, node.files.changes | {next(self._change_ids)})
 
@@ -119,13 +124,15 @@ class EditScenario:
 
     def apply_locally(self, node: SimConfigFollower) -> None:
         """Run `config apply --local`."""
-        if node.has_edits:
+        if node.has_edits and node.is_valid(node.files):
             self.checker.count("version by --local")
             node.commit(node.head.derive(node.files, _find_newest_number(node) + 1))
 
     def apply(self, node: SimConfigFollower, files: SimFiles, *, force: bool = False) -> bool:
         """Begin a cluster-wide change, as `hbcore.admin.change.changeset` does. Return False if it is refused."""
         reached = [other for other in self.nodes if node.can_reach(other)]
+        if node not in reached or not all(other.is_valid(files) for other in reached):
+            return False
         newest = _find_newest_number(node)
         has_common_base = newest == node.head.number and all(
             is_ancestor(other.head.ref, node.head.lineage) and other.files in (other.head.files, files)
@@ -164,7 +171,7 @@ class EditScenario:
         rng = self.rng
         node = rng.choice(self.nodes)
         machine = node.machine
-        fault = rng.choice(FAULTS)
+        fault = rng.choice(self.world.swarm.sample("faults", FAULTS, 2))
         if machine.pulse is None:
             return
         self.checker.count(f"fault {fault}")
@@ -192,6 +199,27 @@ class EditScenario:
             case "shutdown":
                 machine.request_shutdown()
 
+    def perform_action(self) -> None:
+        """Perform one of the `actions`. A pair without fencing has protection gaps, so it gets no further faults."""
+        world = self.world
+        weights = actions.OPERATIONS
+        if world.config.fencing or world.config.uses_majority:
+            weights = (
+                weights | actions.RESOURCE_FAULTS | {one: 0.3 * weight for one, weight in actions.HOST_FAULTS.items()}
+            )
+        enabled = list(world.swarm.select("actions", weights, most=2))
+        actions.perform(self.rng.choice(enabled), actions.draw_target(world, self.rng), self.rng)
+        actions.wait(world, self.rng)
+
+    def remove_unused_agents(self) -> None:
+        """Leave the last server with only the agents that it needs so far, and shut it down."""
+        machine = self.servers[-1].machine
+        machine.missing_agents = SERVICES.keys() - {
+            one.kind for group in machine.config.groups for one in group.resources
+        }
+        machine.request_shutdown()
+        self.world.run(2)
+
     def _cut_heartbeats(self, machine: SimMachine) -> None:
         """Drop the heartbeats between the machine and one or all of its peers, in one or both directions."""
         rng = self._network_rng
@@ -218,6 +246,27 @@ class EditScenario:
 
     # -- Convergence ---------------------------------------------------------------------------------------------------
 
+    def require_failover(self) -> None:
+        """Cut a server's power for good, and require that the others serve, if one of them has the newest version."""
+        world = self.world
+        newest = max((node.head for node in self.nodes), key=lambda head: head.number)
+        victim = actions.draw_target(world, self.rng)
+        if any(node.has_edits or not is_ancestor(node.head.ref, newest.lineage) for node in self.nodes):
+            return  # an alarm is calling for an operator
+        if not any(
+            node.head.ref == newest.ref and node.is_valid(newest.files)
+            for node in self.servers
+            if node.machine is not victim
+        ):
+            return
+        victim.can_boot = False
+        world.crash(victim, "power")
+        groups = newest.config.groups
+        recovery.require_stable(
+            world, lambda: all(any(recovery.is_serving(peer, group) for peer in victim.peers) for group in groups)
+        )
+        victim.can_boot = True
+
     def settle(self) -> bool:
         """Repair everything, answer the alarms about edits and divergence, and return whether the cluster converges.
 
@@ -228,10 +277,15 @@ class EditScenario:
         was_converged = False
         for node in self.nodes:
             node.has_tunnel = True
+            if node.machine.missing_agents and node.machine.daemon is not None:
+                node.machine.daemon.inspect_host()
+            node.machine.missing_agents.clear()
         fence_timeout_ns = max((device.timeout_ns for device in world.config.fencing), default=0)
         for _ in range(SETTLE_TIMEOUT_S + fence_timeout_ns // SECOND):
             self.repair()
             world.run(1)
+            if not recovery.end_overrides(world):
+                was_converged = False
             if was_converged and self._has_converged():
                 return True
             was_converged = self._has_converged()
@@ -281,6 +335,16 @@ class EditScenario:
         return sorted(running) == [group.name for group in config.groups]
 
 
+def _vary_groups(groups: list[GroupDef], swarm: Swarm) -> list[GroupDef]:
+    """Return the initial groups with the shapes that the run has enabled. The first has the database."""
+    database, *others = groups
+    if swarm.enables("second-address", 0.35):
+        database = replace(database, resources=(*database.resources, ADDRESSES[2]))
+    if others and swarm.enables("dependent-group", 0.3):
+        others = [replace(group, runs_with=(database.name,), starts_after=(database.name,)) for group in others]
+    return [database, *others]
+
+
 def _deliver(client: SimConfigFollower, target: SimConfigFollower, version: SimVersion) -> None:
     if client.can_reach(target):
         target.commit(version)
@@ -295,9 +359,11 @@ def _find_newest_number(node: SimConfigFollower) -> int:
     return max(numbers)
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
-    """Boot a cluster, make up to three edits with a fault shortly before or after each, and wait for convergence."""
-    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75), size=size)
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
+    """Boot a cluster, make up to five edits with a fault shortly before or after each, and wait for convergence."""
+    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75), size=size, swarm=swarm)
     world = scenario.world
     checker = scenario.checker
     rng = RandomStream(seed, "course")
@@ -308,8 +374,16 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     stop_rng = RandomStream(seed, "stops")
     if stop_rng.chance(0.2):
         scenario.fail_stops(world.machines[0], stop_rng.duration_ns(3000, 15000))
-    for _ in range(rng.choice((1, 2, 2, 3))):
+    has_actions = swarm.enables("actions", 0.55)
+    has_different_software = swarm.enables("different-software", 0.12)
+    if has_different_software:
+        scenario.remove_unused_agents()
+    for _ in range(rng.choice((1, 2, 2, 3)) + 2 * swarm.enables("many-edits", 0.5)):
+        if has_actions:
+            scenario.perform_action()
         first, second = scenario.edit, scenario.inject_fault
+        if has_actions and swarm.enables("only-actions", 0.5):
+            second = scenario.perform_action
         if rng.chance(0.35):
             first, second = second, first
         first()
@@ -318,10 +392,15 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         world.run(rng.uniform(0, rng.choice((0.5, 3, 14))))
         if rng.chance(0.4):
             scenario.repair()
+    if has_actions:
+        recovery.repair(world)
+    elif has_different_software and world.config.fencing:
+        for _ in range(REJOIN_S):
+            scenario.repair()
+            world.run(1)
+        scenario.require_failover()
     if not scenario.settle():
         checker.fail_convergence()
+    elif world.config.fencing and not has_actions and swarm.enables("final-failover", 0.3):
+        scenario.require_failover()
     return MajorityRunResult.from_world(world, seed)
-
-
-if __name__ == "__main__":
-    print_run(run_seed)

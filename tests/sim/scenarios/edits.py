@@ -6,6 +6,7 @@ arguments is another instance, which only an operation with those arguments can 
 
 from __future__ import annotations
 
+import itertools
 from enum import StrEnum, auto
 
 from msgspec.structs import replace
@@ -24,6 +25,7 @@ from hbcore.model.config import (
 )
 from tests.support.sim.configs import DEVICE
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import Swarm
 
 ADDRESSES = tuple(
     Resource(f"ip{index}", "address", "IPaddr", address=Address(f"192.168.100.{100 + index}", 24, DEVICE))
@@ -56,24 +58,30 @@ class EditKind(StrEnum):
     ADD_CONSTRAINT = auto()
 
 
+CROSS_GROUP_EDITS = (EditKind.SPLIT, EditKind.MERGE, EditKind.TRANSFER, EditKind.TOGGLE_EXCLUSIVE)
+MAX_ATTEMPTS = 20  # with the kinds that a run has enabled, none of which may be applicable
+
+
 def build_group(prefer: tuple[str, ...], *resources: Resource, exclusive: bool = False) -> GroupDef:
     has_database = any(resource.kind == "db" for resource in resources)
     return GroupDef(resources[0].name, prefer, resources, exclusive or has_database)
 
 
-def draw_edit(config: ClusterConfig, rng: RandomStream) -> tuple[EditKind, ClusterConfig]:
+def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[EditKind, ClusterConfig]:
     """Return an edit that changes the groups, and its result.
 
     Some also change a timer, which needs a hot restart, or replace the fence devices.
     """
-    draw = rng.random()
+    draw = 1.0 if swarm.enables("only-groups-edited", 0.5) else rng.random()
     if draw < 0.2:
         config = replace(config, timing=replace(config.timing, warntime_ns=config.timing.warntime_ns + MS))
     elif draw < 0.4:
         options = (("plug", str(draw)),)
         config = replace(config, fencing=tuple(replace(device, options=options) for device in config.fencing))
+    enabled = swarm.sample("edits", CROSS_GROUP_EDITS if swarm.enables("cross-group", 0.25) else EditKind, 4, 2)
+    attempts = itertools.count()
     while True:
-        kind = rng.choice(list(EditKind))
+        kind = rng.choice(enabled if next(attempts) < MAX_ATTEMPTS else list(EditKind))
         try:
             groups = tuple(sorted(_edit_groups(kind, config.groups, rng), key=lambda group: group.name))
         except IndexError:

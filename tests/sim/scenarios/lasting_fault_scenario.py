@@ -1,66 +1,123 @@
-"""Random runs in which one server has a fault that nobody repairs, and the others must serve in its place.
+"""Random runs in which a cluster is operated under faults, and then must serve despite a fault that nobody repairs.
 
-The other scenarios require a recovery only after every fault has been repaired, so they miss a failover that never
-happens. Here, one server lacks an agent, sends only ARP, or cannot stop the database. Up to three short faults hit the
-nodes at about the same time. The clusters have fence devices or, with three nodes, only watchdogs.
+The clusters have two to five nodes, a few of the `shapes`, and a fixed configuration. A run has one or both phases:
 
-`python -m tests.sim.scenarios.lasting_fault_scenario SEED` prints one run.
+1. A few kinds of `actions` are repeated. Then everything is repaired, and each group must run on exactly one node.
+2. One server has a lasting fault, and the others must serve in its place. Up to three short faults hit the nodes at
+   about the same time. This finds a failover that never happens, which a repair would hide.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy
-from hbcore.model.timing import PROFILES
-from tests.sim.scenarios.printing import fault_kind, print_run
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
+from tests.sim.scenarios import actions, recovery, shapes
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
-from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node, with_watchdog
-from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.cluster.world import NetworkNoise, SimWorld
+from tests.support.sim.configs import (
+    SLOW_TIMING,
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_watchdog,
+)
 from tests.support.sim.invariants.majority import MajorityChecker
-from tests.support.sim.majority_scenario import MajorityRunResult, inject_if_applicable, repair_and_verify
+from tests.support.sim.majority_scenario import MajorityRunResult
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import Swarm, feature_name
 
-TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
-SERVICES = ("disk", "mysqld")
-POLICY = ResourcePolicy(monitor_ns=3 * SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND, settle_ns=2 * SECOND)
-SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall", "service")
-BOOT_S = 6
-FAULT_PHASE_S = 20
-# It covers the wait for an agent's update, and that for a fence whose result was lost (safety.md 12, rule 6).
-FAILOVER_LIMIT_S = 360
-STABLE_S = 10
-SETTLE_NS = 15 * SECOND
+TOPOLOGIES = {(2, 0): 10.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
+SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall")
+BOOT_S = 5
+FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
 
 
-def _draw_config(rng: RandomStream) -> ClusterConfig:
-    """Draw a cluster with a web server, a database, or both. The database's address is its first or last resource."""
-    nodes, witnesses = rng.choice(TOPOLOGIES)
-    config = with_ping_node(build_cluster(nodes, groups=2, witnesses=witnesses, exclusive_groups=1))
-    web, database = config.groups
-    resources = [Resource(name, "script", name, policy=POLICY) for name in SERVICES]
-    resources.insert(rng.choice((0, len(resources))), database.resources[0])
-    database = replace(database, resources=tuple(resources), prefer=rng.choice((web.prefer, database.prefer)))
-    groups = rng.choice([(database,), (web, database), (web, database), (web,)])
-    config = replace(config, groups=groups, timing=PROFILES["vm"], auto_failback=rng.chance(0.5))
-    return with_watchdog(config) if nodes > 2 and rng.chance(0.5) else with_fence_devices(config)
+def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
+    """Draw a cluster without protection gaps: a pair always has fence devices and a ping node."""
+    nodes, witnesses = rng.weighted_choice(list(TOPOLOGIES.items()))
+    config = replace(build_cluster(nodes, 0, witnesses), auto_failback=swarm.enables("failback", 0.4))
+    if not swarm.enables("fast-heartbeats", 0.04):
+        config = replace(config, timing=SLOW_TIMING)
+    if nodes == 2 or swarm.enables("ping-node", 0.6):
+        config = with_ping_node(config)
+    if nodes == 2 or swarm.enables("fence-devices", 0.6):
+        config = with_fence_devices(config)
+    if swarm.enables("watchdog", 0.1 if config.fencing else 0.7):
+        config = with_watchdog(config)
+    config = shapes.add_group(config, rng, exclusive=rng.chance(0.7))
+    for shape in swarm.select("shapes", shapes.SHAPES, least=0):
+        config = shape(config, rng)
+    return config
+
+
+def _build_world(seed: int, swarm: Swarm) -> SimWorld:
+    rng = RandomStream(seed, "cluster")
+    config = _draw_config(rng, swarm)
+    offset_ns = tuple(rng.duration_ns(0, 2_000) for _ in config.nodes)
+    world = SimWorld(config, MajorityChecker(), seed=seed, offset_ns=offset_ns, swarm=swarm)
+    if swarm.enables("noise", 0.15):
+        world.noises[0] = NetworkNoise(loss=0.01, duplication=0.03, jitter_ms=5)
+    for machine in world.machines:
+        machine.hook_duration_ns = rng.duration_ns(5, 1_000)
+        for group in config.groups:
+            for resource in group.resources:
+                behavior = AgentBehavior(rng.duration_ns(10, 600), rng.duration_ns(10, 900))
+                machine.agents[group.name, resource.name] = behavior
+    return world
+
+
+def _operate(world: SimWorld, rng: RandomStream) -> None:
+    swarm = world.swarm
+    enabled = list(swarm.select("operations", actions.OPERATIONS, least=0))
+    enabled += swarm.select("faults", actions.HOST_FAULTS | actions.RESOURCE_FAULTS)
+    if any(group.checks or any(one.check for one in group.resources) for group in world.config.groups):
+        enabled.append(actions.failing_check)
+    for _ in range(rng.choice(range(3, 12))):
+        actions.perform(rng.choice(enabled), actions.draw_target(world, rng), rng)
+        actions.wait(world, rng)
+
+
+def _require_recovery(world: SimWorld) -> None:
+    """Repair everything, and require that each group runs on one node, beside its primary, and nothing elsewhere."""
+
+    def has_recovered() -> bool:
+        if any(machine.engine is None or machine.leaving for machine in world.machines):
+            recovery.repair(world)  # a fence or a shutdown was still in progress
+            return False
+        if world.now > approval_ns:
+            recovery.approve_takeovers(world)
+        return recovery.end_overrides(world) and all(_is_placed(world, group) for group in world.config.groups)
+
+    approval_ns = world.now + 15 * SECOND  # until then, a takeover without approval has time to show
+    recovery.repair(world)
+    recovery.require_stable(world, has_recovered)
+
+
+def _is_placed(world: SimWorld, group: GroupDef) -> bool:
+    hosts = [machine for machine in world.machines if world.has_resources(machine, group.name)]
+    if len(hosts) != 1:
+        return False
+    return recovery.is_serving(hosts[0], group) and all(world.is_active(hosts[0], name) for name in group.runs_with)
 
 
 # -- Lasting faults. Each returns the groups that the machine can no longer be relied on to run. -----------------------
 
 
-def _missing_agent(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
-    database = machine.config.groups[-1]
-    for name in rng.choice([SERVICES[:1], SERVICES[1:], SERVICES]):
-        machine.agents[database.name, name] = AgentBehavior(is_missing=True)
-    if machine.daemon is not None:
-        machine.daemon.inspect_host()
-    return [database]
+def _dead_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    machine.can_boot = False
+    machine.power_off()
+    return machine.config.groups
+
+
+def _unplugged_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    network = machine.world.network
+    network.interface_faults |= {(machine.index, device): "silent" for device in network.link_interfaces}
+    return machine.config.groups
 
 
 def _dropped_output(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
@@ -68,91 +125,121 @@ def _dropped_output(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef
     return machine.config.groups
 
 
+def _missing_agent(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    group = rng.choice([group for group in machine.config.groups if group.exclusive])
+    services = [resource for resource in group.resources if resource.is_service]
+    for resource in rng.choice([services[:1], services[-1:], services]):
+        machine.agents[group.name, resource.name] = AgentBehavior(is_missing=True)
+    if machine.daemon is not None:
+        machine.daemon.inspect_host()
+    return [group]
+
+
+def _broken_service(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    """Crash a service, and make its starts fail."""
+    group = rng.choice(machine.config.groups)
+    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_service]))
+    machine.agents[key] = replace(actions.MISBEHAVIORS[rng.choice(("failing-start", "dies-at-once"))])
+    machine.kernel.services.discard(key)
+    return []  # it may keep a service whose start was already in progress
+
+
 def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
-    """Make a stop fail or hang, and keep the node in standby."""
-    database = machine.config.groups[-1]
+    """Make a stop fail or hang, and keep the node in standby for as long as it does."""
+    group = rng.choice([group for group in machine.config.groups if group.exclusive])
+    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_service]))
     stop = frozenset({"stop"})
     agent = rng.choice([AgentBehavior(failing=stop), AgentBehavior(hanging=stop)])
-    machine.agents[database.name, rng.choice(SERVICES)] = replace(agent, closes_first=rng.chance(0.5))
+    agent.closes_first = rng.chance(0.5)
+    machine.agents[key] = agent
 
     def request_standby() -> None:
-        for console in machine.world.machines:
-            console.run_command("standby", machine.name)
-        machine.world.schedule(5 * SECOND, request_standby)
+        if machine.agents[key] is agent:
+            for console in machine.world.machines:
+                console.run_command(CommandVerb.STANDBY, machine.name)
+            machine.world.schedule(5 * SECOND, request_standby)
 
     request_standby()
     return machine.config.groups
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """Inject the faults, require a failover without any repair, and then check that the repair does no harm."""
-    rng = RandomStream(seed, "lasting fault")
-    config = _draw_config(rng)
-    checker = MajorityChecker()
-    world = SimWorld(config, checker, seed=seed)
+def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    world = victim.world
+    config = world.config
+    weights = {_dead_server: 3.0, _unplugged_server: 1.5, _dropped_output: 2.0, _broken_service: 2.0}
+    if any(group.exclusive for group in config.groups) and (config.fencing or config.watchdog):
+        weights |= {_missing_agent: 1.5, _unstoppable_database: 2.0}
+    (inject,) = world.swarm.select("lasting fault", weights, most=1)
+    world.checker.count(f"fault {feature_name(inject)}")
+    if inject in (_broken_service, _missing_agent, _unstoppable_database):
+        world.checker.count(actions.RESOURCE_FAULT_COUNTER)
+    world.log_event(victim.name, "sim-action", "info", ("action", feature_name(inject)))
+    return inject(victim, rng)
+
+
+def _needs_confirmation(victim: SimMachine) -> bool:
+    """True if the node is silent, and its peers have no way to prove that it has stopped.
+
+    A peer that has not heard it since its own start cannot know whether its watchdog is armed, and in a pair may not
+    fence it (safety.md 11).
+    """
+    config = victim.config
+    is_heard = victim.can_boot and victim.world.network.has_heartbeat_path(victim.index, victim.peers[0].index)
+    if is_heard or not (config.fences_all_groups or any(group.exclusive for group in config.groups)):
+        return False
+    if not config.fencing and not config.watchdog:
+        return True
+    engines = (peer.engine for peer in victim.peers if peer.engine is not None)
+    was_heard = all(engine.state.peers[victim.name].heard_ns for engine in engines)
+    return not was_heard and (len(config.nodes) == 2 or not config.fencing)
+
+
+def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
+    """Require that all groups come to be served, the `displaced` ones by another node than `victim`."""
+    world = victim.world
+    operator_ns = world.now + 20 * SECOND
+
+    def is_served() -> bool:
+        if world.now > operator_ns:
+            recovery.approve_takeovers(world)
+            for peer in victim.peers:
+                if not peer.powered:
+                    peer.boot()
+            if _needs_confirmation(victim):
+                victim.power_off()
+                victim.peers[0].run_command(CommandVerb.FENCE, victim.name)
+        return all(
+            any(recovery.is_serving(one, group) for one in (victim.peers if group in displaced else world.machines))
+            for group in world.config.groups
+        )
+
+    recovery.require_stable(world, is_served, FAILOVER_LIMIT_S)
+
+
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm) -> MajorityRunResult:
+    """Draw a cluster from the seed, and run one or both phases."""
+    world = _build_world(seed, swarm)
+    rng = RandomStream(seed, "course")
     if on_start is not None:
         on_start(world)
     for machine in world.machines:
         machine.boot()
-    world.run(rng.choice((rng.uniform(0, 1), BOOT_S, BOOT_S)))
-    victim = rng.choice(world.machines[:2])
-    inject: Callable[[SimMachine, RandomStream], Sequence[GroupDef]] = _dropped_output
-    if config.groups[-1].exclusive:
-        inject = rng.choice([_missing_agent, _missing_agent, _dropped_output, _unstoppable_database])
-    checker.count(f"fault {fault_kind(inject)}")
-    world.log_event(victim.name, fault_kind(inject))
-    displaced = inject(victim, rng)
-    for _ in range(rng.choice(range(4))):
-        node = rng.choice([victim, *world.machines]).index
-        fault = FaultSpec(0, rng.choice(SHORT_FAULTS), node, duration_ns=rng.duration_ns(200, 7_000))
-        world.schedule(rng.duration_ns(0, 12_000), partial(inject_if_applicable, world, fault))
-    world.run(FAULT_PHASE_S)
-    if _needs_confirmation(victim):
-        victim.power_off()
-        world.run(config.timing.initdead_ns / SECOND)
-        victim.peers[0].run_command("fence", victim.name)
-    if not _await_failover(victim, displaced):
-        checker.fail_convergence()
-    victim.agents.clear()
-    if victim.daemon is not None:
-        victim.daemon.inspect_host()
-    return repair_and_verify(world, checker, seed, SETTLE_NS)
-
-
-def _needs_confirmation(victim: SimMachine) -> bool:
-    """True if the node is silent, and a peer has not heard it since its own start.
-
-    That peer cannot know whether the node's watchdog is armed, and in a pair it may not fence it (safety.md 11).
-    """
-    config = victim.config
-    if victim.index not in victim.world.network.output_dropped or not config.groups[-1].exclusive:
-        return False
-    engines = (peer.engine for peer in victim.peers)
-    was_heard = all(engine is not None and engine.state.peers[victim.name].heard_ns for engine in engines)
-    return not was_heard and (len(config.nodes) == 2 or not config.fencing)
-
-
-def _await_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> bool:
-    """True if all groups come to be served for `STABLE_S`, the `displaced` ones by another node than `victim`."""
-    world = victim.world
-    stable_s = 0
-    for _ in range(FAILOVER_LIMIT_S):
-        world.run(1)
-        is_served = all(
-            any(_is_serving(machine, group) for machine in (victim.peers if group in displaced else world.machines))
-            for group in world.config.groups
-        )
-        stable_s = stable_s + 1 if is_served else 0
-        if stable_s == STABLE_S:
-            return True
-    return False
-
-
-def _is_serving(machine: SimMachine, group: GroupDef) -> bool:
-    kernel = machine.kernel
-    services = {(group.name, resource.name) for resource in group.resources if resource.address is None}
-    return services <= kernel.services and kernel.is_answering(group.name, group.addresses[0].ip, machine.now)
-
-
-if __name__ == "__main__":
-    print_run(run_seed)
+    world.run(rng.uniform(0, 2) if rng.chance(0.2) else BOOT_S)
+    is_new = swarm.enables("new-cluster", 0.15)
+    last_fault_end_ns = world.now
+    if not is_new:
+        _operate(world, rng)
+        last_fault_end_ns = world.now + actions.MAX_DURATION_MS * MS
+        _require_recovery(world)
+    if (is_new or rng.chance(0.25)) and not world.checker.violations:
+        world.run_until(max(world.now, last_fault_end_ns))  # that would also end a lasting fault of its kind
+        victim = actions.draw_target(world, rng)
+        displaced = _inject_lasting_fault(victim, rng)
+        for _ in range(rng.choice(range(4))):
+            actions.wait(world, rng)
+            kind = rng.choice(swarm.sample("short faults", SHORT_FAULTS, 2))
+            actions.perform(actions.from_catalog(kind), rng.choice([victim, *world.machines]), rng)
+        require_failover(victim, displaced)
+        victim.can_boot = True
+        _require_recovery(world)
+    return MajorityRunResult.from_world(world, seed)

@@ -9,8 +9,6 @@ before that, each group must run on a healthy node if there is one, and otherwis
 In half of the runs, an administrator also uses maintenance mode, and stops, starts or moves the database by hand.
 In half of the runs, the database's agent misbehaves, services crash, and the proxy is started by hand on a standby.
 In a quarter of the runs, edited files are also copied to the nodes, which commit them if they need no operator.
-
-`python -m tests.sim.scenarios.lifecycle_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -42,17 +40,18 @@ from hbcore.model.config_sync import SyncAction, list_steps
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
 from hbcore.model.heartbeat import Proposal
+from tests.sim.scenarios.actions import MISBEHAVIORS
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
-from tests.sim.scenarios.printing import fault_kind, print_run
 from tests.support.sim import majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_hooks, with_ping_node
+from tests.support.sim.configs import DEVICE, SLOW_TIMING, build_cluster, with_fence_devices, with_hooks, with_ping_node
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.run import boot_machine
+from tests.support.sim.swarm import FULL_MIX, Swarm, feature_name
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
 DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `SimKernel.services`
@@ -129,19 +128,21 @@ class ResourceExclusionChecker(MajorityChecker):
 class LifecycleScenario:
     """One cluster, and the configuration that its administrator is rolling out."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, swarm: Swarm = FULL_MIX) -> None:
         rng = RandomStream(seed, "lifecycle")
         nodes, witnesses = rng.weighted_choice(list(TOPOLOGIES.items()))
         self._base = replace(
             with_fence_devices(with_ping_node(build_cluster(nodes, witnesses=witnesses))), auto_failback=rng.chance(0.5)
         )
+        if swarm.enables("slow-heartbeats", 0.9):
+            self._base = replace(self._base, timing=SLOW_TIMING)
         check_rng = RandomStream(seed, "health checks")
-        self.checks = (GROUP_CHECK,) if check_rng.chance(0.5) else ()
+        self.checks = (GROUP_CHECK,) if check_rng.chance(0.5) and not swarm.enables("no-checks", 0.6) else ()
         self._all_fail = AllFail.STOP if self.checks and check_rng.chance(0.4) else AllFail.KEEP
         self.desired_config = self.build_config(LAYOUTS[0])
         all_groups = self.build_config(dict.fromkeys(GROUPS, ()))
         self.checker = ResourceExclusionChecker()
-        self.world = SimWorld(all_groups, self.checker, seed=seed, configs=(self.desired_config,) * nodes)
+        self.world = SimWorld(all_groups, self.checker, seed=seed, configs=(self.desired_config,) * nodes, swarm=swarm)
         if self.checks:
             self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
@@ -294,9 +295,13 @@ def _common(scenario: LifecycleScenario, rng: RandomStream) -> None:
     majority_scenario.inject_random_fault(scenario.world, rng)
 
 
+def _draw_layout(scenario: LifecycleScenario, rng: RandomStream) -> dict[str, tuple[str, ...]]:
+    return LAYOUTS[rng.choice(scenario.world.swarm.sample("layouts", range(len(LAYOUTS)), least=2))]
+
+
 def _edit(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Commit an edit, often with a fault or another edit while it is being applied."""
-    scenario.commit(rng.choice(scenario.servers), rng.choice(list(LAYOUTS)))
+    scenario.commit(rng.choice(scenario.servers), _draw_layout(scenario, rng))
     if rng.chance(0.6):
         scenario.world.schedule(rng.duration_ns(0, 1_500), partial(rng.choice([_common, _edit]), scenario, rng))
 
@@ -304,7 +309,7 @@ def _edit(scenario: LifecycleScenario, rng: RandomStream) -> None:
 def _edit_by_hand(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Copy edited files to the nodes in turn. Later, run `config apply` if possible, or else discard them."""
     world = scenario.world
-    config = scenario.build_config(rng.choice(list(LAYOUTS)), scenario.desired_config.version.number + 1)
+    config = scenario.build_config(_draw_layout(scenario, rng), scenario.desired_config.version.number + 1)
     for machine in world.machines:
         world.schedule(rng.duration_ns(0, 1_500), partial(scenario.edited_files.update, {machine.name: config}))
     world.schedule(rng.duration_ns(0, 5_000), partial(_common, scenario, rng))
@@ -434,25 +439,9 @@ def _failing_stop(scenario: LifecycleScenario, rng: RandomStream) -> None:
     machine.agents |= {(group, "mysqld"): AgentBehavior(failing=frozenset({"stop"})) for group in GROUPS}
 
 
-MISBEHAVIORS = (
-    AgentBehavior(closes_first=True, failing=frozenset({"stop"})),
-    AgentBehavior(closes_first=True, hanging=frozenset({"stop"})),
-    AgentBehavior(closes_first=True, stop_ns=2 * SECOND),
-    AgentBehavior(fails_to_stop_if_dead=True),
-    AgentBehavior(has_stale_pid_file=True),
-    AgentBehavior(has_stale_pid_file=True, fails_to_stop_if_dead=True),
-    AgentBehavior(lifetime_ns=1),
-    AgentBehavior(lifetime_ns=300 * MS),
-    AgentBehavior(status_ns=2 * SECOND),
-    AgentBehavior(hanging=frozenset({"status"})),
-    AgentBehavior(failing=frozenset({"status", "stop"})),
-    AgentBehavior(failing=frozenset({"start"})),
-)
-
-
 def _misbehaving_agent(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Replace the database's agent on one server or on all, and possibly make a new daemon probe it."""
-    behavior = rng.choice(list(MISBEHAVIORS))
+    behavior = MISBEHAVIORS[rng.choice(scenario.world.swarm.sample("agents", MISBEHAVIORS, 2))]
     for machine in scenario.servers if rng.chance(0.4) else [rng.choice(scenario.servers)]:
         machine.agents |= dict.fromkeys(((group, "mysqld") for group in GROUPS), replace(behavior))
         if rng.chance(0.3):
@@ -575,9 +564,11 @@ FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
 }
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
     """Boot a cluster, inject faults of nodes, checks and agents, repair them, and wait for the services."""
-    scenario, rng = LifecycleScenario(seed), RandomStream(seed, "course")
+    scenario, rng = LifecycleScenario(seed, swarm), RandomStream(seed, "course")
     world = scenario.world
     if on_start is not None:
         on_start(world)
@@ -589,16 +580,17 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         scenario.roll_out(machine)
     if rng.chance(0.3):  # the database was started by hand, before the cluster
         rng.choice(scenario.servers).kernel.services.add(DATABASE)
-    streams = [(f"fault {number}", FAULTS) for number in range(int(rng.uniform(1, 9)))]
+    streams = [(f"fault {number}", swarm.select("faults", FAULTS)) for number in range(int(rng.uniform(1, 9)))]
     if scenario.checks:
         streams += [(f"check fault {number}", CHECK_FAULTS) for number in range(int(rng.uniform(1, 6)))]
     agent_rng = RandomStream(seed, "agents")
     if agent_rng.chance(0.5):
-        streams += [(f"agent fault {number}", AGENT_FAULTS) for number in range(int(agent_rng.uniform(1, 6)))]
+        enabled = swarm.select("agent faults", AGENT_FAULTS, most=2)
+        streams += [(f"agent fault {number}", enabled) for number in range(int(agent_rng.uniform(1, 6)))]
     for stream, faults in streams:
         fault_rng = RandomStream(seed, stream)
         fault = fault_rng.weighted_choice(list(faults.items()))
-        world.checker.count(f"fault {fault_kind(fault)}")
+        world.checker.count(f"fault {feature_name(fault)}")
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )
@@ -674,7 +666,3 @@ def _settle(scenario: LifecycleScenario) -> bool:
                 elif second % 5 == 3:
                     machine.run_command("group-start", "", group.name)
     return False
-
-
-if __name__ == "__main__":
-    print_run(run_seed)

@@ -2,8 +2,6 @@
 
 Each node switches to the next list at its own pace; `SimMachine.hot_restart` lets the engine decide when it may. A seed
 reproduces a run to the nanosecond. The invariants are in `tests.support.sim.invariants.majority`.
-
-`python -m tests.sim.scenarios.membership_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -14,7 +12,6 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig
-from tests.sim.scenarios.printing import print_run
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import build_cluster
@@ -27,6 +24,7 @@ from tests.support.sim.majority_scenario import (
     run_measured,
 )
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 NODE_CHANGES = 3
 STEP_NS, SETTLE_NS = 6 * SECOND, 10 * SECOND
@@ -150,7 +148,9 @@ class MembershipRollout:
         self.world.schedule(RETRY_INTERVAL_NS, partial(self._reload, machine, config, attempts + 1))
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
     """Run a cluster through up to seven node lists, and inject faults while it uses majority voting."""
     rng = RandomStream(seed, "changes")
     count = int(rng.uniform(3, 7))
@@ -161,7 +161,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     ]
     checker = MajorityChecker()
     ppm = tuple(rng.uniform(-500, 500) for _ in full_config.nodes)
-    world = SimWorld(full_config, checker, seed=seed, ppm=ppm, configs=(steps[0],) * count)
+    world = SimWorld(full_config, checker, seed=seed, ppm=ppm, configs=(steps[0],) * count, swarm=swarm)
     if on_start is not None:
         on_start(world)
     for machine in world.machines:
@@ -183,7 +183,3 @@ def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
     """Inject a random fault, except in two-node mode, which has protection gaps and a scenario of its own."""
     if sum(rollout.is_in_two_node_mode(machine) for machine in rollout.world.machines) < 2:
         inject_random_fault(rollout.world, rng)
-
-
-if __name__ == "__main__":
-    print_run(run_seed)

@@ -1,7 +1,4 @@
-"""Random clusters of three to seven nodes, under the faults of `tests.support.sim.majority_scenario`.
-
-`python -m tests.sim SEED --majority [--shrink]` prints one run.
-"""
+"""Random clusters of three to seven nodes, under the faults of `tests.support.sim.majority_scenario`."""
 
 from __future__ import annotations
 
@@ -25,15 +22,18 @@ from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.majority_scenario import MajorityRunResult, draw_majority_plan, run_majority_plan
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.scenario import RunPlan
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 
-def draw_plan(seed: int, size: int = 0, *, manual: bool = False) -> RunPlan:
+def draw_plan(seed: int, size: int = 0, *, manual: bool = False, swarm: Swarm = FULL_MIX) -> RunPlan:
     """Draw a cluster and its faults from the seed. `size` overrides the number of nodes.
 
     With `manual`, and for some seeds without it, failover is manual and the faults include a blackout.
     """
     rng = RandomStream(seed, "many")
     nodes = size or int(rng.uniform(3, 8))
+    if not size and swarm.enables("at-most-four-nodes", 0.7):  # the cost grows with the square of the size
+        nodes = 3 + nodes // 6
     groups = int(rng.uniform(1, 4))
     config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
     manual = manual or RandomStream(seed, "takeover").chance(0.1)
@@ -50,7 +50,7 @@ def draw_plan(seed: int, size: int = 0, *, manual: bool = False) -> RunPlan:
     elif constraint_rng.chance(0.2):
         config = with_constraint(config, "runs_with", "starts_after")
     config = replace(config, trusts_arp=RandomStream(seed, "arp").chance(0.75))
-    plan = draw_majority_plan(seed, config)
+    plan = draw_majority_plan(seed, config, swarm)
     pause_rng = RandomStream(seed, "pause")  # the plan's own pauses are rare, and skipped with a watchdog
     if not config.watchdog and pause_rng.chance(0.1):
         node = pause_rng.choice(range(nodes))
@@ -67,5 +67,7 @@ def add_blackout(plan: RunPlan) -> RunPlan:
     return replace(plan, faults=tuple(sorted((*plan.faults, *losses), key=lambda fault: fault.at_ns)))
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0) -> MajorityRunResult:
-    return run_majority_plan(draw_plan(seed, size), on_start=on_start)
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
+    return run_majority_plan(draw_plan(seed, size, swarm=swarm), on_start=on_start)

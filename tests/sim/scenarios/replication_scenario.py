@@ -13,8 +13,6 @@ The operator only ends standby and maintenance. Two more invariants apply to the
     D5  Every volume is written to again. In phase 2, that requires protection, fencing and an UpToDate replica
         that is known to be current.
     D6  The cluster comes to rest: starts, state writes, log events and fencing all end.
-
-`python -m tests.sim.scenarios.replication_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -30,7 +28,7 @@ from hbcore.engine.state import FENCING_OVERRIDE
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
-from tests.sim.scenarios.printing import fault_kind, print_run
+from tests.sim.scenarios import actions
 from tests.support.sim import faults, majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.drbd import SimVolume
@@ -42,6 +40,7 @@ from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.scenario import with_drbd
+from tests.support.sim.swarm import FULL_MIX, Swarm, feature_name
 
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 6 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
 PROTECTION = {(True, True): 6.0, (False, False): 2.0, (True, False): 1.0, (False, True): 1.0}  # by server: weight
@@ -122,6 +121,10 @@ def _outage(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Cut a server's power for long enough for a failover, or reboot it in an orderly way."""
     kind = rng.choice(("power", "power", "reboot"))
     faults.inject(world, FaultSpec(0, kind, machine.index, duration_ns=rng.duration_ns(1_000, 25_000)))
+
+
+def _cluster_outage(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    rng.choice((actions.blackout, actions.restart_cluster))(machine, rng)
 
 
 def _shutdown(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
@@ -230,10 +233,12 @@ FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
 # -- Runs --------------------------------------------------------------------------------------------------------------
 
 
-def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
     """Draw a cluster and up to seven faults from the seed, and run the three phases."""
     rng, checker = RandomStream(seed, "replication"), ActivityChecker()
-    world = SimWorld(_draw_config(rng), checker, seed=seed)
+    world = SimWorld(_draw_config(rng), checker, seed=seed, swarm=swarm)
     servers, protection = _list_servers(world), rng.weighted_choice(list(PROTECTION.items()))
     interface = DEVICE if rng.chance(0.3) else ""
     for volume in world.volumes.values():
@@ -248,10 +253,13 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
         machine.boot()
     first_ms = rng.uniform(FIRST_FAULT_MS, 2 * FIRST_FAULT_MS)
     last_ms = first_ms + 5_000 if rng.chance(0.5) else LAST_FAULT_MS
+    enabled = swarm.select("faults", FAULTS)
+    if swarm.enables("cluster-outage", 0.15):
+        enabled[_cluster_outage] = 0.5
     for number in range(int(rng.uniform(1, 8))):
         fault_rng = RandomStream(seed, f"fault {number}")
-        fault = fault_rng.weighted_choice(list(FAULTS.items()))
-        checker.count(f"fault {fault_kind(fault)}")
+        fault = fault_rng.weighted_choice(list(enabled.items()))
+        checker.count(f"fault {feature_name(fault)}")
         inject = partial(fault, world, fault_rng.choice(servers), fault_rng)
         world.schedule(fault_rng.duration_ns(first_ms, last_ms), inject)
     world.run(FAULT_PHASE_S)
@@ -354,7 +362,3 @@ def _end_overrides(world: SimWorld) -> bool:
             machine.run_command("maintenance-off")
         in_maintenance |= bool(overrides)
     return in_maintenance
-
-
-if __name__ == "__main__":
-    print_run(run_seed)

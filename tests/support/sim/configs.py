@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
+    MS,
+    SECOND,
     Address,
     ClusterConfig,
     FenceDevice,
@@ -22,6 +24,7 @@ from hbcore.model.config import (
 from tests.support.sim.scenario import PING_NODE_IP
 
 DEVICE = "eth0"
+SLOW_TIMING = Timing(500 * MS, 1250 * MS, 2500 * MS, 12 * SECOND, 2500 * MS)  # heartbeats are most of a run's cost
 
 
 def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, exclusive_groups: int = 0) -> ClusterConfig:

@@ -91,6 +91,14 @@ def repair_all(world: SimWorld) -> None:
     world.checker.observe()
 
 
+def repair_agents(machine: SimMachine) -> None:
+    """Make the machine's agents work again. Their starts and stops stay as slow as they are."""
+    was_missing = any(agent.is_missing for agent in machine.agents.values())
+    machine.agents = {key: AgentBehavior(agent.start_ns, agent.stop_ns) for key, agent in machine.agents.items()}
+    if was_missing and machine.daemon is not None:
+        machine.daemon.inspect_host()
+
+
 # -- Stalls and clocks (processes on a paused machine cannot be stopped or killed) -------------------------------------
 
 

@@ -29,6 +29,7 @@ from tests.support.sim.invariants.checker import Violation
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.scenario import RunPlan
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 FAULT_PHASE_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
 MEASURE_INTERVAL_S = 0.01
@@ -79,7 +80,7 @@ class MajorityRunResult(Struct):
         return cls(seed, len(world.machines), world.checker.violations, world.checker.counts)
 
 
-def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
+def draw_majority_plan(seed: int, config: ClusterConfig, swarm: Swarm = FULL_MIX) -> RunPlan:
     """Draw boot times, clock errors, noise and up to nine faults for a cluster."""
     rng = RandomStream(seed, "trial")
     ppm = tuple(rng.uniform(-500, 500) for _ in config.nodes)
@@ -91,7 +92,7 @@ def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
     specs: list[FaultSpec] = []
     for number in range(int(rng.uniform(0, 9))):
         fault_rng = RandomStream(seed, f"fault {number}")
-        specs += draw_fault(fault_rng, config, 2 * SECOND + fault_rng.duration_ns(0, 12_000))
+        specs += draw_fault(fault_rng, config, swarm, 2 * SECOND + fault_rng.duration_ns(0, 12_000))
     switch_rng = RandomStream(seed, "switch")
     if switch_rng.chance(0.4):
         specs += _draw_switch_failure(switch_rng, config)
@@ -106,12 +107,13 @@ def draw_majority_plan(seed: int, config: ClusterConfig) -> RunPlan:
     )
 
 
-def draw_fault(rng: RandomStream, config: ClusterConfig, at_ns: int = 0) -> list[FaultSpec]:
+def draw_fault(rng: RandomStream, config: ClusterConfig, swarm: Swarm, at_ns: int = 0) -> list[FaultSpec]:
     """Draw one fault of a machine, a process or the network. A disk that is both slow and full takes two entries."""
     names = sorted(config.nodes)  # the simulator numbers the nodes in this order
     node = rng.choice(range(len(names)))
     has_drbd = any(group.drbd_resources for group in config.groups)
-    kind = rng.weighted_choice(list((FAULT_WEIGHTS | _DRBD_FAULT_WEIGHTS if has_drbd else FAULT_WEIGHTS).items()))
+    weights = FAULT_WEIGHTS | _DRBD_FAULT_WEIGHTS if has_drbd else FAULT_WEIGHTS
+    kind = rng.weighted_choice(list(swarm.select("common faults", weights).items()))
     fault = FaultSpec(at_ns, kind, node)
     match kind:
         case "cut-heartbeats":
@@ -205,7 +207,7 @@ def run_measured(world: SimWorld, duration_ns: int) -> None:
 
 
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
-    for fault in draw_fault(rng, world.config):
+    for fault in draw_fault(rng, world.config, world.swarm):
         inject_if_applicable(world, fault)
 
 

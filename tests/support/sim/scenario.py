@@ -27,6 +27,7 @@ from tests.support.sim.cluster.network import find_service_interface
 from tests.support.sim.cluster.world import NetworkNoise
 from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 NODE_NAMES = ("node1", "node2")
 PING_NODE_IP = "192.168.100.254"
@@ -93,16 +94,19 @@ class FaultTarget(Struct, frozen=True):
     fault_weights: dict[str, float]
 
 
-def draw_plan(seed: int, config: ClusterConfig | None = None) -> RunPlan:
+def draw_plan(seed: int, config: ClusterConfig | None = None, swarm: Swarm = FULL_MIX) -> RunPlan:
     """Draw the plan for a seed.
 
     Args:
         seed: Determines all random choices.
         config: The cluster, which needs at least one group. If None, a cluster is drawn too.
+        swarm: Chooses the kinds of faults. With `FULL_MIX`, a run has about half of them.
     """
     rng = RandomStream(seed, "plan")
     has_config = config is not None
     config = config or _draw_config(RandomStream(seed, "config"))
+    if swarm.enables("slow-heartbeats", 0.7):
+        config = replace(config, timing=PROFILES["vm"])
     service_interface, fault_weights = (
         (find_service_interface(config), _applicable_fault_weights(config))
         if has_config
@@ -132,7 +136,7 @@ def draw_plan(seed: int, config: ClusterConfig | None = None) -> RunPlan:
         boot_times_ns=boot_times_ns,
         disk_latency_ns=(rng.duration_ns(0.2, 20), rng.duration_ns(0.2, 20)),
         agent=AgentBehavior(rng.duration_ns(5, 900), rng.duration_ns(5, 900)),
-        faults=_draw_faults(seed, target, check_accuracy=check_accuracy),
+        faults=_draw_faults(seed, target, swarm, check_accuracy=check_accuracy),
         check_accuracy=check_accuracy,
     )
 
@@ -271,7 +275,7 @@ def _applicable_fault_weights(config: ClusterConfig) -> dict[str, float]:
     return {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
 
 
-def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tuple[FaultSpec, ...]:
+def _draw_faults(seed: int, target: FaultTarget, swarm: Swarm, *, check_accuracy: bool) -> tuple[FaultSpec, ...]:
     rng = RandomStream(seed, "faults")
     names = (
         [kind for kind in _BENIGN_FAULTS if kind in target.fault_weights] if check_accuracy else target.fault_weights
@@ -279,6 +283,7 @@ def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tup
     kinds = [(kind, target.fault_weights[kind]) for kind in names if rng.chance(0.45)] or [("power", 1.0)]
     if check_accuracy and kinds == [("power", 1.0)]:
         kinds = [("command", 1.0)]
+    kinds = list(swarm.select("faults", dict(kinds), most=4).items())
     count = int(rng.uniform(1, 9))
     start_ns = rng.duration_ns(1_000, 20_000)
     burst = rng.chance(0.5)  # faults close together, so that one hits the consequences of another

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from hbcore.messages import format_message
 from hbcore.messages.group_names import name_groups
@@ -63,6 +63,7 @@ TEMPLATES = {
     "sim-crash-freeze": "hbcored on {node} freezes while handling an event",
     "sim-crash-hang": "the daemon on {node} hangs while handling an event",
     "sim-crash-pulse": "the heartbeat process on {node} crashes while handling an event",
+    "sim-action": "{action} on {node}",
     "sim-healed": "all faults repaired, all nodes powered on",
     "sim-serving": "{node} is serving {group}",
     "sim-not-serving": "{node} stopped serving {group}",
@@ -71,17 +72,17 @@ TEMPLATES = {
 }
 
 
-def format_entries(transcript: Iterable[SimLogEntry], display_names: Mapping[str, str] | None = None) -> Iterator[str]:
+def format_entries(transcript: Iterable[SimLogEntry]) -> Iterator[str]:
     """Yield one line per entry, with the seconds since the start, the node and the message."""
     entries = list(transcript)
     width = max((len(entry.node) for entry in entries), default=0)
     for entry in entries:
         elapsed_s = (entry.at_ns - START_TIME_NS) / SECOND
-        yield f"{elapsed_s:9.3f}  {entry.node or '*':{max(6, width)}} {format_entry(entry, display_names or {})}"
+        yield f"{elapsed_s:9.3f}  {entry.node or '*':{max(6, width)}} {format_entry(entry)}"
 
 
-def format_entry(entry: SimLogEntry, display_names: Mapping[str, str]) -> str:
-    args = {"node": entry.node, **name_groups(entry.code, entry.args, display_names)}
+def format_entry(entry: SimLogEntry) -> str:
+    args = {"node": entry.node, **name_groups(entry.code, entry.args, {})}
     if "fault" in args and entry.code == "fault-ends":
         args["fault"] = TEMPLATES[args["fault"]].format(**args)
     if "why" in args:

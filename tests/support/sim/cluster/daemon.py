@@ -233,7 +233,7 @@ class SimDaemon:
         return tuple(sorted(device for device in devices if not network.has_carrier(self.machine.index, device)))
 
     def _find_host_problem(self, group: GroupDef) -> str:
-        if any(agent.is_missing for (name, _), agent in self.machine.agents.items() if name == group.name):
+        if self.machine.lacks_agent(group):
             return SCRIPT_MISSING
         return EDITED_HERE if group.name in self.machine.held_groups else self.machine.host_problems.get(group.name, "")
 
@@ -398,7 +398,7 @@ class SimDaemon:
         if waited_ns and run.is_long_start and not self._is_awaited(run):
             return  # a stop has interrupted it
         key = (run.group, run.resource.name)
-        agent = machine.agents.get(key) or AgentBehavior()
+        agent = machine.find_agent(run.group, run.resource)
         key = machine.world.shared_services.get(run.resource.name, key)
         is_stop = run.operation == "stop"
         if is_stop:

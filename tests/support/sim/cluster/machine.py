@@ -23,7 +23,7 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, SECOND, ClusterConfig
+from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
 from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
@@ -63,6 +63,7 @@ class SimMachine:
         daemon_hung: Only the daemon is stopped.
         pulse_suspended: Only pulse is stopped.
         restart_pending: Pulse has ended and is about to be replaced.
+        missing_agents: The `Resource.kind` of each agent that is not installed, whichever group uses it.
         failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
         checker_down: The checker process produces no results.
         lacks_sbd: Its fence device is fence_sbd, which reports success although sbd is not running.
@@ -84,6 +85,7 @@ class SimMachine:
         self.kernel = SimKernel()
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
+        self.missing_agents: set[str] = set()
         self.failing_checks: set[str] = set()
         self.checker_down = False
         self.lacks_sbd = False
@@ -150,6 +152,15 @@ class SimMachine:
     def awake(self) -> bool:
         """True if the machine is powered on, not paused, and hbcored is not frozen."""
         return self.powered and not self.paused and not self.frozen
+
+    def lacks_agent(self, *groups: GroupDef) -> bool:
+        """True if the agent of a resource in one of the groups is not installed."""
+        return any(self.find_agent(group.name, one).is_missing for group in groups for one in group.resources)
+
+    def find_agent(self, group: str, resource: Resource) -> AgentBehavior:
+        if resource.kind in self.missing_agents:
+            return AgentBehavior(is_missing=True)
+        return self.agents.get((group, resource.name)) or AgentBehavior()
 
     def gated_groups(self) -> list[str]:
         frozen = self.pulse.core.leases.frozen if self.pulse is not None else ()

@@ -22,6 +22,7 @@ from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.network import SimNetwork, find_service_interface
 from tests.support.sim.cluster.pulse import SimPulse
 from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import FULL_MIX, Swarm
 
 if TYPE_CHECKING:
     from tests.support.sim.invariants.checker import InvariantChecker
@@ -69,6 +70,7 @@ class SimWorld:
         ppm: tuple[float, ...] = (),
         offset_ns: tuple[int, ...] = (),
         service_interface: str = "",
+        swarm: Swarm = FULL_MIX,
     ) -> None:
         """Create the machines and the network.
 
@@ -80,10 +82,12 @@ class SimWorld:
             ppm: Each machine's clock drift, in parts per million.
             offset_ns: Each machine's clock offset from world time.
             service_interface: The interface that clients use; by default derived from `config`.
+            swarm: Limits the kinds of faults that are drawn during the run.
         """
         self.started_ns = self.now = START_TIME_NS
         self.config = config
         self.checker = checker
+        self.swarm = swarm
         devices = tuple(dict.fromkeys(link.device for link in config.links))
         self.network = SimNetwork(
             service_interface or find_service_interface(config), devices, has_ping_node=bool(config.pings)

@@ -1,0 +1,315 @@
+"""Faults and operator commands that apply to any cluster, whatever its size and groups.
+
+An action takes the machine that it concerns. `recovery` ends whatever does not end by itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import MS, SECOND
+from tests.support.sim import faults
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import DEVICE
+from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.majority_scenario import inject_if_applicable
+from tests.support.sim.rng import RandomStream
+from tests.support.sim.swarm import feature_name
+
+Action = Callable[[SimMachine, RandomStream], None]
+
+MISBEHAVIORS = {
+    "closes-and-fails-to-stop": AgentBehavior(closes_first=True, failing=frozenset({"stop"})),
+    "closes-and-hangs": AgentBehavior(closes_first=True, hanging=frozenset({"stop"})),
+    "closes-early": AgentBehavior(closes_first=True, stop_ns=2 * SECOND),
+    "fails-to-stop-if-dead": AgentBehavior(fails_to_stop_if_dead=True),
+    "stale-pid-file": AgentBehavior(has_stale_pid_file=True),
+    "stale-pid-file-fails-stop": AgentBehavior(has_stale_pid_file=True, fails_to_stop_if_dead=True),
+    "dies-at-once": AgentBehavior(lifetime_ns=1),
+    "dies-soon": AgentBehavior(lifetime_ns=300 * MS),
+    "slow-status": AgentBehavior(status_ns=2 * SECOND),
+    "hanging-status": AgentBehavior(hanging=frozenset({"status"})),
+    "failing-status-and-stop": AgentBehavior(failing=frozenset({"status", "stop"})),
+    "failing-start": AgentBehavior(failing=frozenset({"start"})),
+}
+RESOURCE_FAULT_COUNTER = "faults of resources"
+MAX_DURATION_MS = 20_000  # of a fault that ends by itself
+CRASH_EFFECTS = ("persist-state", "write-record", "run-operation", "publish-report")
+
+
+def perform(action: Action, machine: SimMachine, rng: RandomStream) -> None:
+    name = feature_name(action)
+    machine.world.checker.count(f"action {name}")
+    machine.world.log_event(machine.name, "sim-action", "info", ("action", name))
+    if action in RESOURCE_FAULTS:
+        machine.world.checker.count(RESOURCE_FAULT_COUNTER)
+    action(machine, rng)
+
+
+def draw_target(world: SimWorld, rng: RandomStream) -> SimMachine:
+    """Draw a machine, with a preference for those that run something."""
+    return rng.weighted_choice([(machine, 2.0 if machine.kernel.services else 1.0) for machine in world.machines])
+
+
+def wait(world: SimWorld, rng: RandomStream) -> None:
+    """Let a random time pass. It often ends just after a logged event, when the cluster is in a transition."""
+    if rng.chance(0.5):
+        world.run(rng.uniform(0, rng.choice((0.3, 3, 10))))
+        return
+    entries = len(world.log) + rng.choice((1, 1, 2, 3, 5))
+    end_ns = world.now + rng.duration_ns(3_000, 9_000)
+    while len(world.log) < entries and world.advance(end_ns):
+        pass
+    world.run(rng.uniform(0, rng.choice((0.003, 0.3))))
+
+
+# -- Faults of hosts and networks --------------------------------------------------------------------------------------
+
+
+def _draw_duration_ns(rng: RandomStream) -> int:
+    return rng.duration_ns(100, rng.choice((2_000, 8_000, MAX_DURATION_MS)))
+
+
+def _inject(machine: SimMachine, rng: RandomStream, kind: str, detail: str = "", amount: int = 0) -> None:
+    fault = FaultSpec(0, kind, machine.index, DEVICE, _draw_duration_ns(rng), amount, detail)
+    inject_if_applicable(machine.world, fault)
+
+
+def from_catalog(kind: str, *details: str, amounts: Sequence[int] = (0,)) -> Action:
+    """Return an action that injects a fault of `faults.INJECTORS` for a while, with one of the details and amounts."""
+
+    def action(machine: SimMachine, rng: RandomStream) -> None:
+        _inject(machine, rng, kind, rng.choice(details or ("",)), rng.choice(amounts))
+
+    action.__name__ = kind
+    return action
+
+
+def blackout(machine: SimMachine, rng: RandomStream) -> None:
+    """Cut the power of all nodes. They boot in any order."""
+    for other in machine.world.machines:
+        _inject(other, rng, "power")
+
+
+def _cut_heartbeats(machine: SimMachine, rng: RandomStream) -> None:
+    peers = rng.choice([machine.peers, [rng.choice(machine.peers)]])
+    outgoing = [f"{machine.name}>{peer.name}" for peer in peers]
+    incoming = [f"{peer.name}>{machine.name}" for peer in peers]
+    _inject(machine, rng, "cut-heartbeats", " ".join(rng.choice([outgoing, incoming, outgoing + incoming])))
+
+
+def _drop_output(machine: SimMachine, rng: RandomStream) -> None:
+    dropped = machine.world.network.output_dropped
+    dropped.add(machine.index)
+    machine.world.schedule(_draw_duration_ns(rng), partial(dropped.discard, machine.index))
+
+
+def _crash_point(machine: SimMachine, rng: RandomStream) -> None:
+    detail = f"{rng.choice(('power', 'daemon', 'pulse'))} {rng.choice(CRASH_EFFECTS)}"
+    _inject(machine, rng, "crash-point", detail, rng.choice(range(5)))
+
+
+def _failing_fence_devices(machine: SimMachine, rng: RandomStream) -> None:
+    world = machine.world
+    world.fence_devices_fail = True
+    world.schedule(rng.duration_ns(8_000, MAX_DURATION_MS), partial(setattr, world, "fence_devices_fail", False))
+
+
+HOST_FAULTS: dict[Action, float] = {
+    from_catalog("power"): 4.0,
+    blackout: 2.5,
+    from_catalog("kill-daemon"): 3.0,
+    from_catalog("kill-pulse"): 2.0,
+    from_catalog("kill-hbcored"): 1.5,
+    _crash_point: 2.0,
+    from_catalog("freeze"): 1.5,
+    from_catalog("hang"): 1.0,
+    from_catalog("disk", "slow", "full", amounts=(100, 800)): 1.5,
+    from_catalog("clock-step", amounts=(-3600, 3600)): 0.3,
+    _cut_heartbeats: 3.0,
+    from_catalog("interface", "down", "silent", "no-tx", "no-rx"): 3.0,
+    from_catalog("switch"): 1.5,
+    from_catalog("firewall"): 1.0,
+    _drop_output: 1.0,
+    from_catalog("ping", "", "one"): 1.0,
+    _failing_fence_devices: 0.7,
+}
+
+
+# -- Faults of resources, after which the cluster may need a cleanup ---------------------------------------------------
+
+
+def _replace_agent(machine: SimMachine, rng: RandomStream, behavior: AgentBehavior) -> None:
+    """Give the agent of a random service this behavior on the machine."""
+    keys = [(group.name, one.name) for group in machine.config.groups for one in group.resources if one.is_service]
+    if keys:
+        machine.agents[rng.choice(keys)] = replace(behavior)
+    if machine.daemon is not None:
+        machine.daemon.inspect_host()
+
+
+def _misbehaving_agent(machine: SimMachine, rng: RandomStream) -> None:
+    _replace_agent(machine, rng, MISBEHAVIORS[rng.choice(machine.world.swarm.sample("agents", MISBEHAVIORS, 2))])
+
+
+def _failing_operation(machine: SimMachine, rng: RandomStream) -> None:
+    operation = frozenset({rng.choice(("start", "stop", "stop", "status"))})
+    _replace_agent(machine, rng, rng.choice([AgentBehavior(failing=operation), AgentBehavior(hanging=operation)]))
+
+
+def _slow_agent(machine: SimMachine, rng: RandomStream) -> None:
+    _replace_agent(machine, rng, AgentBehavior(rng.duration_ns(1_000, 9_000), rng.duration_ns(500, 3_500)))
+
+
+def _missing_software(machine: SimMachine, rng: RandomStream) -> None:
+    """Remove an agent or, on a machine that runs nothing, the program that it controls."""
+    lacks_software = not machine.kernel.records and not machine.kernel.services and rng.chance(0.4)
+    _replace_agent(machine, rng, AgentBehavior(is_missing=not lacks_software, lacks_software=lacks_software))
+
+
+def _crash_service(machine: SimMachine, rng: RandomStream) -> None:
+    monitored = {one.name for group in machine.config.groups for one in group.resources if one.is_service}
+    if services := sorted(key for key in machine.kernel.services if key[1] in monitored):
+        machine.kernel.services.discard(rng.choice(services))
+
+
+def failing_check(machine: SimMachine, rng: RandomStream) -> None:
+    groups = machine.config.groups
+    checks = [check for group in groups for check in group.checks]
+    checks += [resource.check for group in groups for resource in group.resources if resource.check]
+    if checks:
+        name = rng.choice(checks).name
+        machine.failing_checks.add(name)
+        machine.world.schedule(rng.duration_ns(1_000, 15_000), partial(machine.failing_checks.discard, name))
+
+
+RESOURCE_FAULTS: dict[Action, float] = {
+    _misbehaving_agent: 3.0,
+    _failing_operation: 4.0,
+    _slow_agent: 2.0,
+    _missing_software: 2.5,
+    _crash_service: 3.0,
+    from_catalog("address"): 1.0,
+    failing_check: 0.2,
+}
+
+
+# -- Operations --------------------------------------------------------------------------------------------------------
+
+
+def _draw_console(machine: SimMachine, rng: RandomStream) -> SimMachine:
+    return rng.choice([other for other in machine.world.machines if other.engine is not None] or [machine])
+
+
+def _draw_groups(console: SimMachine, rng: RandomStream) -> list[str]:
+    names = [group.name for group in console.config.groups]
+    return names if rng.chance(0.3) else [rng.choice(names)]
+
+
+def _standby(machine: SimMachine, rng: RandomStream) -> None:
+    console = _draw_console(machine, rng)
+    is_standby = console.engine is not None and console.engine.state.is_standby(machine.name)
+    console.run_command(CommandVerb.ONLINE if is_standby else CommandVerb.STANDBY, machine.name)
+
+
+def _move(machine: SimMachine, rng: RandomStream) -> None:
+    console = _draw_console(machine, rng)
+    for group in _draw_groups(console, rng):
+        if rng.chance(0.2):
+            console.run_command(CommandVerb.UNPIN, group=group)
+        else:
+            console.run_command(
+                CommandVerb.MOVE, rng.choice(machine.peers).name, group, duration_s=rng.choice((0, 0, 5))
+            )
+
+
+def _takeover(machine: SimMachine, rng: RandomStream) -> None:
+    rng.choice(machine.peers).run_command(CommandVerb.TAKEOVER, scope=rng.choice(("all", "all", "local", "foreign")))
+
+
+def _stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
+    console = _draw_console(machine, rng)
+    for group in _draw_groups(console, rng):
+        is_enabled = console.engine is not None and console.engine.state.is_enabled(group)
+        console.run_command(CommandVerb.STOP if is_enabled else CommandVerb.START, group=group)
+
+
+def _restart(machine: SimMachine, rng: RandomStream) -> None:
+    console = _draw_console(machine, rng)
+    group = rng.choice(console.config.groups)
+    console.run_command(
+        CommandVerb.RESTART, group=group.name, resource=rng.choice(("", rng.choice(group.resources).name))
+    )
+
+
+def _cleanup(machine: SimMachine, rng: RandomStream) -> None:
+    """Repair the agents, and then have the cluster forget their failures."""
+    for other in machine.world.machines:
+        faults.repair_agents(other)
+    for group in _draw_groups(machine, rng):
+        machine.run_command(CommandVerb.CLEANUP, group=group)
+
+
+def _maintenance(machine: SimMachine, rng: RandomStream) -> None:
+    """Put the cluster, a node or a group into maintenance for a while."""
+    console = _draw_console(machine, rng)
+    node, group = rng.choice([("", ""), (machine.name, ""), ("", rng.choice(console.config.groups).name)])
+
+    def end() -> None:
+        _draw_console(machine, rng).run_command(CommandVerb.MAINTENANCE_OFF, node, group)
+
+    console.run_command(CommandVerb.MAINTENANCE_ON, node, group)
+    machine.world.schedule(_draw_duration_ns(rng), end)
+
+
+def _reload(machine: SimMachine, rng: RandomStream) -> None:
+    for other in rng.choice([[machine], machine.world.machines]):
+        other.hot_restart(other.config)
+
+
+def _leave(machine: SimMachine, rng: RandomStream) -> None:
+    """Shut hbcored down until the final repair."""
+    machine.request_shutdown()
+
+
+def restart_cluster(machine: SimMachine, rng: RandomStream) -> None:
+    for other in machine.world.machines:
+        _inject(other, rng, "shutdown")
+
+
+def _fence(machine: SimMachine, rng: RandomStream) -> None:
+    rng.choice(machine.peers).run_command(CommandVerb.FENCE, machine.name, device=True)
+
+
+def _confirm_off(machine: SimMachine, rng: RandomStream) -> None:
+    """Confirm that the nodes without power are off, and force quorum if no other is left."""
+    console = _draw_console(machine, rng)
+    if not any(peer.powered for peer in console.peers):
+        console.run_command(CommandVerb.FORCE_QUORUM)
+    for peer in console.peers:
+        if not peer.powered:
+            console.run_command(CommandVerb.FENCE, peer.name)
+
+
+OPERATIONS: dict[Action, float] = {
+    _standby: 3.0,
+    _move: 3.0,
+    _takeover: 1.0,
+    _stop_or_start: 3.0,
+    _restart: 2.0,
+    _cleanup: 1.0,
+    _maintenance: 4.0,
+    _reload: 3.0,
+    from_catalog("shutdown"): 2.5,
+    from_catalog("reboot"): 2.0,
+    _leave: 1.5,
+    restart_cluster: 1.0,
+    _fence: 0.7,
+    _confirm_off: 1.0,
+}

@@ -1,0 +1,96 @@
+"""End what `actions` has begun, as an operator would, and wait for the cluster to serve.
+
+The operator gives only the commands that the documentation calls for, because any other might hide a defect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, GroupDef
+from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER
+from tests.support.sim import faults
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+
+RECOVERY_LIMIT_S = 75
+STABLE_S = 3
+
+
+def repair(world: SimWorld) -> None:
+    """End all faults."""
+    world.fence_devices_fail = False
+    for machine in world.machines:
+        machine.failing_checks.clear()
+        faults.repair_agents(machine)
+    faults.repair_all(world)
+
+
+def end_overrides(world: SimWorld) -> bool:
+    """End maintenance, standby and stops, and clear the failures of resources. Return True if none was left.
+
+    Standby and stops end only once every node knows of them, and a stop must also have taken effect.
+    """
+    states = {machine: machine.engine.state for machine in world.machines if machine.engine is not None}
+    may_have_failed = world.checker.counts[RESOURCE_FAULT_COUNTER] > 0
+    is_done = True
+    for machine, state in states.items():
+        if state.is_standby(machine.name):
+            is_done = False
+            if all(other.is_standby(machine.name) for other in states.values()):
+                machine.run_command(CommandVerb.ONLINE, machine.name)
+        if state.is_in_maintenance(machine.name):
+            is_done = False
+            machine.run_command(CommandVerb.MAINTENANCE_OFF, machine.name)
+        for name, group in list(state.groups.items()):
+            if maintenance := state.maintenance_of(name):
+                is_done = False
+                if not maintenance.ending:
+                    machine.run_command(CommandVerb.MAINTENANCE_OFF)
+            if not state.is_enabled(name):
+                is_done = False
+                if not world.active_nodes(name) and not any(other.is_enabled(name) for other in states.values()):
+                    machine.run_command(CommandVerb.START, group=name)
+            if may_have_failed and (group.lifecycle.failed or group.phase is GroupPhase.BLOCKED):
+                is_done = False
+                machine.run_command(CommandVerb.CLEANUP, group=name)
+    return is_done
+
+
+def approve_takeovers(world: SimWorld) -> None:
+    """Start the groups with manual failover that are waiting for an operator."""
+    for machine in world.machines:
+        for group in list(machine.engine.state.groups.values()) if machine.engine else ():
+            if group.takeover_delayed and group.definition.takeover_delay_ns == MANUAL_TAKEOVER:
+                machine.run_command(CommandVerb.START, group=group.name)
+
+
+def is_serving(machine: SimMachine, group: GroupDef) -> bool:
+    """True if all of the group's services run on the machine, and all of its addresses answer there."""
+    kernel = machine.kernel
+    names = (resource.name for resource in group.resources if resource.is_service)
+    services = {machine.world.shared_services.get(name, (group.name, name)) for name in names}
+    answers = all(kernel.is_answering(group.name, address.ip, machine.now) for address in group.addresses)
+    return answers and services <= kernel.services
+
+
+def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
+    """Run until the condition, which is called once a second, has held for `STABLE_S`. A timeout violates L1.
+
+    The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
+    """
+    fence_ns = max((AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in world.config.fencing), default=0)
+    stable_s = 0
+    waited_s = 0
+    for _ in range(limit_s + fence_ns // SECOND):
+        stable_s = stable_s + 1 if condition() else 0
+        if stable_s > STABLE_S or world.checker.violations:
+            return
+        waited_s += not any(one.engine and one.engine.state.is_being_fenced(one.name) for one in world.machines)
+        if waited_s > limit_s:
+            break
+        world.run(1)
+    world.checker.fail_convergence()

@@ -1,0 +1,84 @@
+"""The kinds of random runs, and the one way in which the tools run a seed of any of them."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Callable
+from typing import Protocol
+
+from msgspec import Struct
+
+from hbcore.model.config import SECOND
+from tests.sim.scenarios import (
+    edit_scenario,
+    lasting_fault_scenario,
+    lifecycle_scenario,
+    membership_scenario,
+    random_cluster,
+    replication_scenario,
+)
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.health_observer import HealthObserver
+from tests.support.sim.run import run_plan
+from tests.support.sim.scenario import draw_plan
+from tests.support.sim.swarm import Swarm
+
+
+class SeedRunner(Protocol):
+    def __call__(self, seed: int, on_start: Callable[[SimWorld], None], *, swarm: Swarm) -> object: ...
+
+
+class Scenario(Struct, frozen=True):
+    """A kind of run. `share` is its percentage of all runs."""
+
+    share: int
+    run_seed: SeedRunner
+
+
+class FinishedRun(Struct, frozen=True):
+    """A run's world, and a description of the first violation of each source: invariants, health and exceptions."""
+
+    world: SimWorld
+    violations: list[str]
+
+
+def _run_two_nodes(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Swarm) -> object:
+    return run_plan(draw_plan(seed, swarm=swarm), on_start=on_start)
+
+
+SCENARIOS = {
+    "lasting": Scenario(35, lasting_fault_scenario.run_seed),
+    "edits": Scenario(35, edit_scenario.run_seed),
+    "lifecycle": Scenario(18, lifecycle_scenario.run_seed),
+    "replication": Scenario(5, replication_scenario.run_seed),
+    "two-node": Scenario(4, _run_two_nodes),
+    "majority": Scenario(2, random_cluster.run_seed),
+    "membership": Scenario(1, membership_scenario.run_seed),
+}
+
+
+def run_scenario(run_seed: SeedRunner, seed: int, swarm: Swarm) -> FinishedRun:
+    """Run one seed. An exception during the run counts as a violation, and its traceback is printed to stderr."""
+    worlds: list[SimWorld] = []
+    observers: list[HealthObserver] = []
+    errors: list[str] = []
+
+    def watch(world: SimWorld) -> None:
+        worlds.append(world)
+        if swarm.enables("health-observer", 0.2):  # it is expensive
+            observers.append(HealthObserver(world))
+
+    try:
+        run_seed(seed, watch, swarm=swarm)
+    except Exception as error:
+        if not worlds:
+            raise
+        traceback.print_exc()
+        errors.append(f"exception: {error!r}")
+    (world,) = worlds
+    violations = [
+        f"{violation.invariant}: {violation.text} (at {(violation.at_ns - world.started_ns) / SECOND:.3f} s)"
+        for violation in world.checker.violations[:1]
+    ]
+    violations += [f"health: {text}" for observer in observers for text in observer.violations[:1]]
+    return FinishedRun(world, violations + errors)
