@@ -1,6 +1,7 @@
 """Check the invariants of configuration changes (docs/decisions/0047 and 0048).
 
-S1  A service that has only ever been in exclusive groups runs at most once, whatever its group and parameters.
+S1  A service runs at most once, whatever its group and parameters, unless every copy is in a non-exclusive group.
+L5  No node keeps committing the same files.
 C1  No node drops a change that it has committed, unless an operator has given it up.
 C2  A node that has booted with a manual edit of an exclusive group does not start the old definition (rule 10).
 C3  A node does not start a group whose resources are changed by a version that awaits a hot restart (rule 4).
@@ -17,6 +18,8 @@ from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, Sim
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.invariants.majority import MajorityChecker
 
+MAX_EQUAL_COMMITS = 8  # an undo, or the end of a divergence, commits earlier files again
+
 
 class EditChecker(MajorityChecker):
     """The checks of `edit_scenario`, in which the keys of `SimKernel.services` are (service, instance)."""
@@ -24,7 +27,7 @@ class EditChecker(MajorityChecker):
     def __init__(self) -> None:
         super().__init__()
         self._given_up: set[int] = set()
-        self._may_overlap: set[str] = set()
+        self._commits: Counter[tuple[str, int]] = Counter()  # by node and digest
         self._read_at_boot: dict[str, tuple[SimConfigFollower, SimVersion, SimFiles]] = {}  # by node
         self._superseded: dict[Engine, tuple[int, set[str]]] = {}  # the running version, and its idle changed groups
 
@@ -32,13 +35,10 @@ class EditChecker(MajorityChecker):
         """Note that an operator has deliberately replaced `old` with `new`."""
         self._given_up |= old.changes - new.changes
 
-    def allow_overlaps(self, config: ClusterConfig) -> None:
-        """Exempt the services of the non-exclusive groups from S1."""
-        groups = (group for group in config.groups if not group.exclusive)
-        self._may_overlap.update(resource.kind for group in groups for resource in group.resources)
-
     def on_commit(self, machine: SimMachine, old: SimVersion, new: SimVersion) -> None:
-        self.allow_overlaps(new.config)
+        self._commits[machine.name, new.files.digest] += 1
+        if self._commits[machine.name, new.files.digest] == MAX_EQUAL_COMMITS + 1:
+            self._record_violation("L5", "", f"{machine.name} keeps committing the same files")
         self.world.log_event(machine.name, "config-synced", "info", ("version", describe_version(new)))
         if lost := old.files.changes - new.files.changes - self._given_up:
             self._record_violation("C1", "", f"{machine.name} dropped the changes {sorted(lost)}")
@@ -56,8 +56,10 @@ class EditChecker(MajorityChecker):
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         services = self.world.shared_services.values()  # a notifier belongs to its group, and runs nothing
-        copies = Counter(key[0] for host in self.world.machines for key in host.kernel.services if key in services)
-        if copies[group] > 1 and group not in self._may_overlap:
+        hosts = [
+            host for host in self.world.machines for key in host.kernel.services if key[0] == group and key in services
+        ]
+        if len(hosts) > 1 and not all(_may_overlap(host, group) for host in hosts):
             self._record_violation("S1", group, f"{machine.name} started a second {group}")
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
@@ -75,6 +77,16 @@ class EditChecker(MajorityChecker):
             node, version, files = self._read_at_boot[machine.name]
             if version.number == running and files == node.files and _is_changed(group, files.config):
                 self._record_violation("C2", group.name, f"{machine.name} started a group that was edited there")
+
+
+def _may_overlap(machine: SimMachine, service: str) -> bool:
+    """True if the machine runs the service in a non-exclusive group, and in no other."""
+    holders = [
+        record.definition
+        for record in machine.kernel.records.values()
+        if any(machine.world.shared_services.get(entry.name, ("", ""))[0] == service for entry in record.resources)
+    ]
+    return bool(holders) and not any(group.exclusive for group in holders)
 
 
 def _is_changed(group: GroupDef, config: ClusterConfig) -> bool:

@@ -30,6 +30,7 @@ from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import FULL_MIX, Swarm
@@ -60,9 +61,9 @@ class EditScenario:
         groups = _vary_groups(groups, swarm)
         files = SimFiles(replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3)))
         self.checker = EditChecker()
-        self.checker.allow_overlaps(files.config)
         all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
         self.world = world = SimWorld(replace(files.config, groups=all_groups), self.checker, seed=seed, swarm=swarm)
+        self.checker.enable_strict_checks()
         world.shared_services = {
             one.name: (kind, one.name) for kind in SERVICES for one in SERVICES[kind] if one.is_service
         }
@@ -263,7 +264,7 @@ class EditScenario:
         world.crash(victim, "power")
         groups = newest.config.groups
         recovery.require_stable(
-            world, lambda: all(any(recovery.is_serving(peer, group) for peer in victim.peers) for group in groups)
+            world, lambda: all(any(is_serving(peer, group) for peer in victim.peers) for group in groups)
         )
         victim.can_boot = True
 
@@ -289,7 +290,7 @@ class EditScenario:
             if was_converged and self._has_converged():
                 return True
             was_converged = self._has_converged()
-            waited_s += not any(one.engine and one.engine.state.is_being_fenced(one.name) for one in world.machines)
+            waited_s += not self.checker.history.has_unresolved_fence()
             if waited_s >= SETTLE_TIMEOUT_S:
                 break
             if self.rng.chance(0.5):

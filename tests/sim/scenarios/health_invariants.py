@@ -64,7 +64,12 @@ def _list_better_choices(machine: SimMachine, group: Group) -> list[str]:
     """Return where the group should be instead of on `machine`: the names of nodes, or "nowhere"."""
     assert machine.engine is not None
     state, now_ns, definition = machine.engine.state, machine.now, group.definition
-    if group.phase is not GroupPhase.RUNNING or not group.ownership.verified or passes_checks(machine, definition):
+    if group.phase is not GroupPhase.RUNNING or passes_checks(machine, definition):
+        return []
+    if candidates := _list_candidates(machine, definition):
+        return ["nowhere"] if definition.all_fail is AllFail.STOP else candidates
+    # While other faults last, the engine must at least act on its own view.
+    if not group.ownership.verified:
         return []
     if definition.all_fail is AllFail.STOP:
         return ["nowhere"]
@@ -80,6 +85,15 @@ def _list_better_choices(machine: SimMachine, group: Group) -> list[str]:
             state, peer.name, group, now_ns, (Blocker.PEER_CHECK_FAILED, Blocker.PEER_CHECK_UNKNOWN)
         )
     ]
+
+
+def _list_candidates(owner: SimMachine, group: GroupDef) -> list[str]:
+    """Return the nodes that could take the group at once, whatever the engines believe."""
+    strict = owner.world.checker.strict
+    if strict is None or any(not peer.powered or peer.config.version != owner.config.version for peer in owner.peers):
+        return []
+    candidates = strict.liveness.list_candidates(owner.config, group)
+    return [machine.name for machine in candidates if not strict.history.nodes[machine].failures]
 
 
 def _limit_ns(group: GroupDef) -> int:

@@ -26,6 +26,7 @@ from tests.support.sim.configs import (
     with_ping_node,
     with_watchdog,
 )
+from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult
 from tests.support.sim.rng import RandomStream
@@ -60,6 +61,7 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
     config = _draw_config(rng, swarm)
     offset_ns = tuple(rng.duration_ns(0, 2_000) for _ in config.nodes)
     world = SimWorld(config, MajorityChecker(), seed=seed, offset_ns=offset_ns, swarm=swarm)
+    world.checker.enable_strict_checks()
     if swarm.enables("noise", 0.15):
         world.noises[0] = NetworkNoise(loss=0.01, duplication=0.03, jitter_ms=5)
     for machine in world.machines:
@@ -102,7 +104,7 @@ def _is_placed(world: SimWorld, group: GroupDef) -> bool:
     hosts = [machine for machine in world.machines if world.has_resources(machine, group.name)]
     if len(hosts) != 1:
         return False
-    return recovery.is_serving(hosts[0], group) and all(world.is_active(hosts[0], name) for name in group.runs_with)
+    return is_serving(hosts[0], group) and all(world.is_active(hosts[0], name) for name in group.runs_with)
 
 
 # -- Lasting faults. Each returns the groups that the machine can no longer be relied on to run. -----------------------
@@ -209,7 +211,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
                 victim.power_off()
                 victim.peers[0].run_command(CommandVerb.FENCE, victim.name)
         return all(
-            any(recovery.is_serving(one, group) for one in (victim.peers if group in displaced else world.machines))
+            any(is_serving(one, group) for one in (victim.peers if group in displaced else world.machines))
             for group in world.config.groups
         )
 

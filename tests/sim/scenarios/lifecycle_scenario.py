@@ -143,6 +143,7 @@ class LifecycleScenario:
         all_groups = self.build_config(dict.fromkeys(GROUPS, ()))
         self.checker = ResourceExclusionChecker()
         self.world = SimWorld(all_groups, self.checker, seed=seed, configs=(self.desired_config,) * nodes, swarm=swarm)
+        self.checker.enable_strict_checks()
         if self.checks:
             self.checker.watch_health_checks()
         self.world.shared_services = {"mysqld": DATABASE, "proxy": PROXY}
@@ -646,7 +647,7 @@ def _settle(scenario: LifecycleScenario) -> bool:
     for second in range(SETTLE_TIMEOUT_S + fence_timeout_s + STANDBY_PROBE_NS // SECOND):
         if waited_s >= SETTLE_TIMEOUT_S:
             break
-        is_fencing = any(node.engine and node.engine.state.is_being_fenced(node.name) for node in world.machines)
+        is_fencing = world.checker.history.has_unresolved_fence()
         waited_s += not is_fencing and world.now >= scenario.stray_copy_due_ns
         repair_all(world)
         scenario.stop_unmanaged_proxies()

@@ -162,6 +162,7 @@ def run_seed(
     checker = MajorityChecker()
     ppm = tuple(rng.uniform(-500, 500) for _ in full_config.nodes)
     world = SimWorld(full_config, checker, seed=seed, ppm=ppm, configs=(steps[0],) * count, swarm=swarm)
+    checker.enable_strict_checks()
     if on_start is not None:
         on_start(world)
     for machine in world.machines:

@@ -10,10 +10,9 @@ from collections.abc import Callable
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND, GroupDef
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER
 from tests.support.sim import faults
-from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 
 RECOVERY_LIMIT_S = 75
@@ -68,15 +67,6 @@ def approve_takeovers(world: SimWorld) -> None:
                 machine.run_command(CommandVerb.START, group=group.name)
 
 
-def is_serving(machine: SimMachine, group: GroupDef) -> bool:
-    """True if all of the group's services run on the machine, and all of its addresses answer there."""
-    kernel = machine.kernel
-    names = (resource.name for resource in group.resources if resource.is_service)
-    services = {machine.world.shared_services.get(name, (group.name, name)) for name in names}
-    answers = all(kernel.is_answering(group.name, address.ip, machine.now) for address in group.addresses)
-    return answers and services <= kernel.services
-
-
 def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
     """Run until the condition, which is called once a second, has held for `STABLE_S`. A timeout violates L1.
 
@@ -89,7 +79,7 @@ def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int 
         stable_s = stable_s + 1 if condition() else 0
         if stable_s > STABLE_S or world.checker.violations:
             return
-        waited_s += not any(one.engine and one.engine.state.is_being_fenced(one.name) for one in world.machines)
+        waited_s += not world.checker.history.has_unresolved_fence()
         if waited_s > limit_s:
             break
         world.run(1)

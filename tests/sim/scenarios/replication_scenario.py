@@ -24,7 +24,6 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
-from hbcore.engine.state import FENCING_OVERRIDE
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
@@ -247,6 +246,7 @@ def run_seed(
             replica.protected = protected
             behavior = AgentBehavior(rng.duration_ns(20, 1_500), rng.duration_ns(20, 2_000))
             replica.machine.agents |= dict.fromkeys(volume.users, behavior)
+    checker.enable_strict_checks()
     if on_start is not None:
         on_start(world)
     for machine in world.machines:
@@ -316,7 +316,7 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
     for _ in range(0 if checker.violations else SETTLE_TIMEOUT_S + expiry_ns // SECOND):
         if waited_s >= SETTLE_TIMEOUT_S:
             break
-        waited_s += not any(map(_awaits_lost_fencer, world.machines))
+        waited_s += not checker.history.has_unresolved_fence()
         in_maintenance = _end_overrides(world)
         _confirm_unseen_peer_off(world)
         world.run(1)
@@ -331,18 +331,12 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
         checker._record_violation("D5", idle[0].group, f"{idle[0].name} is not written to: {checker.describe_state()}")
 
 
-def _awaits_lost_fencer(machine: SimMachine) -> bool:
-    """True if a node that is now off has announced that it is fencing this one."""
-    fencer = machine.engine.state.overrides.value(FENCING_OVERRIDE, machine.name) if machine.engine else ""
-    return any(other.name == fencer and not other.powered for other in machine.peers)
-
-
 def _confirm_unseen_peer_off(world: SimWorld) -> None:
     """Give the confirmation that a node of a pair needs if it has booted without its peer (decision 3, point 44)."""
     for machine in world.machines:
         if machine.engine is not None and machine.engine.state.has_started_alone:
             (peer,) = machine.peers
-            if not peer.can_boot:
+            if not peer.can_boot and peer.name not in world.checker.history.nodes[machine].met:
                 machine.run_command("fence", peer.name)
 
 

@@ -162,6 +162,7 @@ def run_majority_plan(plan: RunPlan, *, on_start: Callable[[SimWorld], None] | N
     world.noises[0] = replace(plan.noise)
     if not plan.config.trusts_arp:
         _answer_arp_from_table(world, RandomStream(plan.seed, "arp table"))
+    checker.enable_strict_checks()
     if on_start is not None:
         on_start(world)
     for machine, boot_ns in zip(world.machines, plan.boot_times_ns, strict=True):

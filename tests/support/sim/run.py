@@ -12,17 +12,16 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
+from hbcore.model.config import SECOND
 from tests.support.sim import faults
 from tests.support.sim.cluster.drbd import recovery_limit_ns
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
+from tests.support.sim.invariants.liveness import decision_limit_ns
 from tests.support.sim.scenario import RunPlan
 
 SAMPLE_INTERVAL_S = 0.5
 MIN_STABLE_NS = 5 * SECOND  # the minimum time for which the recovered cluster is observed
-MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 OPERATOR_DELAY_NS = 3 * SECOND  # from the final repair until the operator clears all overrides
 
 
@@ -54,6 +53,7 @@ def run_plan(
     """
     checker = InvariantChecker(check_accuracy=plan.check_accuracy, aftermath_ns=int(GAP_AFTERMATH_NS * plan.time_scale))
     world = build_world(plan, checker)
+    checker.enable_strict_checks()
     if on_start is not None:
         on_start(world)
     started_ns = world.now
@@ -103,29 +103,10 @@ def boot_machine(world: SimWorld, index: int) -> None:
 
 
 def takeover_limit_ns(plan: RunPlan) -> int:
-    """Return the time within which a takeover must complete.
-
-    It covers the deadtime, the claim, and the stops and starts. One more deadtime is allowed for the less preferred
-    node, and one for an address that must stay silent. The waits of `_takeover_wait_ns` are added.
-    """
-    timing = plan.config.timing
+    """Return the time within which a takeover must complete, including the stops and starts."""
     resource_count = sum(len(group.resources) for group in plan.config.groups)
     agent_time_ns = 2 * resource_count * (plan.agent.start_ns + plan.agent.stop_ns)
-    wait_ns = _takeover_wait_ns(plan.config) + recovery_limit_ns(plan.config)
-    return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agent_time_ns + 4 * SECOND + wait_ns
-
-
-def _takeover_wait_ns(config: ClusterConfig) -> int:
-    """Return the longest time for which the configuration makes a takeover wait (safety.md 11 and 12)."""
-    timing = config.timing
-    lease = compute_lease_timing(timing)
-    # A suspended owner may hold on for the grace period. The limit's margins cover the default one.
-    waits_ns = [0, timing.grace_ns - STANDARD.grace_ns]
-    if any(map(config.presumes_stop, config.groups)):
-        waits_ns.append(unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns))
-    if config.fencing and (config.fences_all_groups or any(group.exclusive for group in config.groups)):
-        waits_ns.append(lease.grace_ns + MAX_FENCE_DELAYS * timing.fence_delay_ns)
-    return max(waits_ns)
+    return decision_limit_ns(plan.config) + agent_time_ns + recovery_limit_ns(plan.config)
 
 
 def settle_limit_ns(plan: RunPlan) -> int:

@@ -175,7 +175,7 @@ class SimDaemon:
         """Plan and submit an operator command. Return the refusal code, or "" if it was accepted."""
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
-            self.machine.world.checker.manual_failover.on_command(command)
+            self.machine.world.checker.on_command(self.machine, command)
             self._command_id += 1
             self.send_events(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         return plan.refused
@@ -191,6 +191,8 @@ class SimDaemon:
         machine.world.checker.manual_failover.on_step(machine, effects)
         machine.world.checker.on_step(machine, self.engine, effects)
         machine.world.checker.start_order.on_step(machine, self.engine, effects)
+        if (strict := machine.world.checker.strict) is not None:
+            strict.on_step(machine, self.engine, events, effects)
         crash_index = _find_crash_index(machine.crash_point, effects)
         dispatch_effects(effects[:crash_index], self)
         if machine.crash_point is not None and crash_index < len(effects):
@@ -331,7 +333,7 @@ class SimDaemon:
 
         def complete_write() -> None:
             machine.world.checker.on_persisted(machine, kernel.stored, persist.stored)
-            kernel.stored = persist.stored
+            kernel.stored = machine.last_written = persist.stored
 
         start_ns = max(machine.world.now, machine.disk_idle_at_ns)  # writes are serialized
         machine.disk_idle_at_ns = start_ns + machine.disk_latency_ns
@@ -388,6 +390,7 @@ class SimDaemon:
                 kernel.gated_groups.discard(group)  # left by an earlier definition
             kernel.addresses.add(ip)
             machine.world.checker.check_single_owner(machine, group)
+            machine.world.checker.check_addresses()
             self._broadcast_arp(ip, "announce")
         return OperationFinished(run.op, OperationOutcome.OK, "", ADDRESS_OPERATION_NS)
 

@@ -70,6 +70,8 @@ class SimMachine:
         crash_point: A crash to inject when the daemon is about to execute a matching effect.
         held_groups: The groups that wait for the commit of a manual edit.
         before_start: Called when hbcored reads its configuration at boot or at a start by hand.
+        last_written: The latest state that hbcored has written. The disk has another if a fault has replaced it.
+        resumed_ns: When its last pause ended, in world time.
         thawed_ns: When hbcored last resumed from a freeze of at least one deadtime, in world time.
     """
 
@@ -83,6 +85,7 @@ class SimMachine:
         self.mac = bytes((2, 0, 0, 0, 0, index + 1))
         self.base_ip = f"base-{index}"
         self.kernel = SimKernel()
+        self.last_written = self.kernel.stored
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
         self.missing_agents: set[str] = set()
@@ -111,7 +114,7 @@ class SimMachine:
         self._daemon_starting = False
         self._ppm = ppm
         self._offset_ns = offset_ns
-        self._paused_ns = 0
+        self._paused_ns = self.resumed_ns = 0
         self._frozen_ns = self.thawed_ns = 0
         self._boot_id = self._hbcored_id = self._daemon_id = self._generation = self._nonce_count = 0
         self._restart_throttle = RestartThrottle()
@@ -383,6 +386,7 @@ class SimMachine:
 
     def resume(self) -> None:
         self.paused = False
+        self.resumed_ns = self.world.now
         self._offset_ns -= self.world.now - self._paused_ns
         if self.pulse is not None:
             self.pulse.drop_queued_heartbeats()

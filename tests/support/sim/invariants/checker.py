@@ -15,6 +15,14 @@
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
 
+Random runs of every cluster size add these, through `enable_strict_checks`:
+
+    I   After every step, a group's phase, ownership, lease, resource states and flags agree (see `group_state`).
+    A   An address answers on at most one node, in any group or version (see `addresses`).
+    P   A group that the operator has stopped does not start (see `commands`).
+    L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
+    L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).
+
 Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
 after. The decision table's rows have similar names (S3, S5, S8), but are unrelated.
 """
@@ -36,14 +44,16 @@ from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.pulse.core import MAX_SEND_TIMES
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
+from hbcore.model.commands import Command
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
-from tests.support.sim.invariants.liveness import should_serve
+from tests.support.sim.invariants.history import WorldHistory
 from tests.support.sim.invariants.manual_failover import ManualFailoverChecker
 from tests.support.sim.invariants.ordering import OrderingChecker
 from tests.support.sim.invariants.replication import ReplicationChecker
 from tests.support.sim.invariants.start_order import StartOrderChecker
+from tests.support.sim.invariants.strict import StrictChecks
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -105,6 +115,7 @@ class InvariantChecker:
     _paused_ns: dict[int, int] = field(default_factory=dict)  # by machine, when it was last seen paused
     _is_owner: dict[tuple[int, str], bool] = field(default_factory=dict)
 
+    strict: StrictChecks | None = None
     manual_failover: ManualFailoverChecker = field(init=False)
     ordering: OrderingChecker = field(init=False)
     replication: ReplicationChecker = field(init=False)
@@ -123,6 +134,21 @@ class InvariantChecker:
     def world(self) -> SimWorld:
         assert self._world is not None
         return self._world
+
+    def enable_strict_checks(self) -> None:
+        """Add the checks of `strict`. Call this before the machines boot."""
+        if self.strict is None:
+            self.strict = StrictChecks(self.world, self._record_violation)
+
+    @property
+    def history(self) -> WorldHistory:
+        assert self.strict is not None
+        return self.strict.history
+
+    def check_addresses(self) -> None:
+        """Check A, after an address may have begun to answer."""
+        if self.strict is not None:
+            self.strict.addresses.check()
 
     def count(self, name: str) -> None:
         self.counts[name] += 1
@@ -158,6 +184,7 @@ class InvariantChecker:
         """Check a lease renewal in the kernel: it must not create a second owner (S1) or outlast the lease (G)."""
         if renewal.open_gate:
             self.check_single_owner(machine, renewal.group)
+            self.check_addresses()
         self.ordering.on_gate_updated(machine, renewal)
 
     def observe(self) -> None:
@@ -338,12 +365,23 @@ class InvariantChecker:
                 "L2", group, f"failback to {machine.peer.name} only {uptime_ns // MS} ms after it started"
             )
 
+    def on_command(self, machine: SimMachine, command: Command) -> None:
+        self.manual_failover.on_command(machine, command)
+        if self.strict is not None:
+            self.strict.on_command(machine, command)
+
     def on_power_off(self, machine: SimMachine) -> None:
-        for group in self.world.config.groups:
-            self._is_owner[machine.index, group.name] = False
+        self._forget_ownership(machine)
+        self.manual_failover.on_power_off(machine)
+        if self.strict is not None:
+            self.history.on_power_off(machine)
 
     def on_daemon_started(self, machine: SimMachine) -> None:
-        self.on_power_off(machine)
+        self._forget_ownership(machine)
+
+    def _forget_ownership(self, machine: SimMachine) -> None:
+        for group in self.world.config.groups:
+            self._is_owner[machine.index, group.name] = False
 
     # -- L1: availability ----------------------------------------------------------------------------------------------
 
@@ -352,6 +390,7 @@ class InvariantChecker:
 
         Also check that periods with two owners end, and that running groups respond.
         """
+        assert self.strict is not None
         world = self.world
         self.end_overlaps()
         for overlap in self.overlaps:
@@ -360,12 +399,14 @@ class InvariantChecker:
             self.ordering.check_serving(machine)
             for group in world.config.groups:
                 key = (machine.index, group.name)
-                if world.is_active(machine, group.name) or not should_serve(world, machine, group.name):
+                if world.is_active(machine, group.name) or not self.strict.liveness.should_take_over(machine, group):
                     self._eligible_since_ns[key] = world.now
                     continue
-                engine = machine.engine
-                heard = engine is not None and engine.state.peer.heard_ns > 0
-                limit_ns = self.takeover_limit_ns + (0 if heard else world.config.timing.initdead_ns)
+                node = self.history.nodes[machine]
+                limit_ns = self.takeover_limit_ns + node.backoff_ns(group.name)
+                limit_ns += sum(run.timeout_ns for run in node.operations.values() if run.group == group.name)
+                if machine.peer.name not in node.met:
+                    limit_ns += world.config.timing.initdead_ns
                 if world.now - self._eligible_since_ns.get(key, world.now) > limit_ns:
                     self._eligible_since_ns[key] = world.now
                     self._record_violation(

@@ -1,71 +1,219 @@
-"""Decide which node should be serving a group, for checking invariant L1 during a run.
+"""Decide which groups must be served, for checking invariant L1 during a run.
 
-The decision is based on the actual state of the simulated machines and network. Engines are consulted only for what
-cannot be observed from outside, such as operator commands and script results.
+The decision rests on the machines, the network, the agents and the operator's commands. No engine is consulted.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from itertools import combinations_with_replacement
 from typing import TYPE_CHECKING
 
-from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import eligibility
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef
+from hbcore.model.replication import DiskState
+from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
+from tests.support.sim.invariants.commands import CommandLedger
+from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory, has_working_disk, is_responsive
 
 if TYPE_CHECKING:
+    from tests.support.sim.cluster.daemon import AgentBehavior
     from tests.support.sim.cluster.machine import SimMachine
-    from tests.support.sim.cluster.world import SimWorld
 
-# While a stop is in progress or has failed, no other node may start the group.
-STOPPING_PHASES = (GroupPhase.STOPPING, GroupPhase.BLOCKED)
+MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 
 
-def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
-    """True if the machine is healthy and may run the group, and its peer certainly cannot serve clients."""
-    network = world.network
-    peer = machine.peer
-    engine = machine.engine
-    if (
-        engine is None
-        or not machine.awake
-        or machine.daemon_hung
-        or machine.pulse_suspended
-        or not network.is_on_lan(machine.index)
-    ):
+class LivenessChecker:
+    """The conditions under which a group must be served, and a check of them for clusters of any size."""
+
+    def __init__(
+        self, history: WorldHistory, commands: CommandLedger, record_violation: Callable[[str, str, str], None]
+    ) -> None:
+        self._world = history.world
+        self._history = history
+        self._commands = commands
+        self._record_violation = record_violation
+        self._waited_ns: dict[tuple[SimMachine, str], int] = {}  # by candidate and group
+        self._conditions: object = None
+
+    def can_run(self, machine: SimMachine, group: GroupDef) -> bool:
+        """True if neither the machine's own condition, nor a command or constraint, keeps the group from it."""
+        if machine.name not in group.prefer or not is_responsive(machine) or not _is_connected(machine):
+            return False
+        may_apply = self._commands.may_apply
+        return not (
+            may_apply(machine, CommandVerb.STOP, group.name)
+            or may_apply(machine, CommandVerb.STANDBY, machine.name)
+            or may_apply(machine, CommandVerb.MAINTENANCE_ON)
+            or self._history.has_unresolved_fence(machine)
+            or self._history.nodes[machine].has_failed_stop(group.name)
+            or not _is_equipped(machine, group)
+            or not _meets_constraints(machine, group)
+        )
+
+    def should_take_over(self, machine: SimMachine, group: GroupDef) -> bool:
+        """True if this machine of a pair may run the group, and its peer certainly cannot serve clients."""
+        network = self._world.network
+        peer = machine.peer
+        if group.takeover_delay_ns or not self.can_run(machine, group) or self._must_await_peer(machine, group):
+            return False
+        if not peer.powered:
+            return True
+        gated = group.is_gated and peer.kernel.supports_guard and peer.kernel.guard_installed
+        if peer.paused:
+            return gated or not network.has_ping_node  # it does not respond, so even an exclusive group is taken (H1)
+        if peer.frozen or peer.pulse_suspended or (peer.pulse_core is None and not peer.restart_pending):
+            return gated
+        record = self._history.nodes[peer]
+        can_release = is_responsive(peer) and not record.is_busy(group.name) and not record.has_failed_stop(group.name)
+        return group.is_gated and network.has_ping_node and not network.is_on_lan(peer.index) and can_release
+
+    def _must_await_peer(self, machine: SimMachine, group: GroupDef) -> bool:
+        """True if this machine of a pair needs a confirmation that its peer is off (docs/decisions/0003, point 44)."""
+        if group.is_gated or self._history.nodes[machine].met.issuperset(machine.config.peers_of(machine.name)):
+            return False
+        return group.exclusive or not machine.kernel.stored.peer_base_ips
+
+    def list_candidates(self, config: ClusterConfig, group: GroupDef) -> list[SimMachine]:
+        """Return the machines that could serve a group of the newest version, `config`.
+
+        The list is empty unless every member is either powered off, or in contact with all that are not.
+        """
+        members = [machine for machine in self._world.machines if machine.name in config.nodes]
+        live = [machine for machine in members if machine.powered]
+        if not all(self._history.has_synchronized(*pair) for pair in combinations_with_replacement(live, 2)):
+            return []
+        if any(self._may_obstruct(machine, config, group) for machine in live):
+            return []
+        candidates = [one for one in live if one.config.version == config.version and self.can_run(one, group)]
+        if group.takeover_delay_ns and len(candidates) < len(group.prefer):
+            return []
+        if len(live) == len(members):
+            return candidates
+        is_edited = any(machine.config.version != config.version for machine in members)
+        needs_fencing = group.exclusive or not config.trusts_arp or is_edited
+        if needs_fencing and not all(_can_be_fenced(one, config) for one in members if not one.powered):
+            return []
+        if config.uses_majority:
+            return candidates if 2 * len(live) > len(members) else []
+        return [machine for machine in candidates if not self._must_await_peer(machine, group)]
+
+    def _may_obstruct(self, machine: SimMachine, config: ClusterConfig, group: GroupDef) -> bool:
+        """True if the machine may be unable to vote, or to show that it does not run the group."""
+        if not has_working_disk(machine) or self._history.nodes[machine].failed_stops:
+            return True
+        version = machine.config.version
+        if version != config.version and (version.number == config.version.number or machine.kernel.records):
+            return True
+        agents = _list_agents(machine, group)
+        cannot_restart = self._history.has_unresolved_fence(machine) or machine.lacks_agent(group)
+        if cannot_restart and group.name in machine.kernel.records:
+            return True
+        return any("status" in agent.failing | agent.hanging or agent.fixed_status for agent in agents)
+
+    def sample(self) -> None:
+        """Check that no group stays down while it has a candidate. The time that agents take does not count."""
+        machines = self._world.machines
+        nodes = self._history.nodes
+        conditions = [(machine.engine, machine.config.version) for machine in machines]
+        previous = self._waited_ns if conditions == self._conditions else {}
+        self._conditions = conditions
+        self._waited_ns = {}
+        newest = max(machines, key=lambda machine: (machine.config.version.number, is_responsive(machine))).config
+        for group in newest.groups:
+            if group.drbd_resources or any(is_serving(machine, group) for machine in machines):
+                continue  # D5 judges the groups with DRBD
+            is_busy = any(node.operations for node in nodes.values())
+            for machine in self.list_candidates(newest, group):
+                waited_ns = previous.get((machine, group.name), 0) + (0 if is_busy else SAMPLE_INTERVAL_NS)
+                self._waited_ns[machine, group.name] = waited_ns
+                if waited_ns > self._limit_ns(machine, group):
+                    self._record_violation("L1", group.name, f"{machine.name} could serve it, but no node does")
+
+    def _limit_ns(self, machine: SimMachine, group: GroupDef) -> int:
+        config = machine.config
+        nodes = self._history.nodes
+        limit_ns = decision_limit_ns(config)
+        awaited = nodes if group.takeover_delay_ns else [machine]
+        limit_ns += max(nodes[one].backoff_ns(group.name) for one in awaited)
+        if any(not node.met.issuperset(config.nodes) for one, node in nodes.items() if one.powered):
+            limit_ns += config.timing.initdead_ns
+        if any(group.name in one.kernel.records for one in nodes):  # only a monitor detects a crash
+            limit_ns += max(resource.policy.monitor_ns + resource.policy.settle_ns for resource in group.resources)
+        return limit_ns
+
+
+def decision_limit_ns(config: ClusterConfig) -> int:
+    """Return the time that a takeover may take, without that of the agents.
+
+    It covers the deadtime and the claim. One more deadtime is allowed for the less preferred node, and one for an
+    address that must stay silent. The waits of `_takeover_wait_ns` are added.
+    """
+    return 6 * config.timing.deadtime_ns + 4 * config.timing.keepalive_ns + 4 * SECOND + _takeover_wait_ns(config)
+
+
+def _takeover_wait_ns(config: ClusterConfig) -> int:
+    """Return the longest time for which the configuration makes a takeover wait (safety.md 11 and 12)."""
+    timing = config.timing
+    lease = compute_lease_timing(timing)
+    # A suspended owner may hold on for the grace period. The limit's margins cover the default one.
+    waits_ns = [0, timing.grace_ns - STANDARD.grace_ns]
+    if any(map(config.presumes_stop, config.groups)):
+        waits_ns.append(unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns))
+    if config.fencing and (config.fences_all_groups or any(group.exclusive for group in config.groups)):
+        waits_ns.append(lease.grace_ns + MAX_FENCE_DELAYS * timing.fence_delay_ns)
+    return max(waits_ns)
+
+
+def is_serving(machine: SimMachine, group: GroupDef) -> bool:
+    """True if all of the group's services run on the machine, and all of its addresses answer."""
+    kernel = machine.kernel
+    shared = machine.world.shared_services
+    for resource in group.resources:
+        if resource.address is not None:
+            if not kernel.is_answering(group.name, resource.address.ip, machine.now):
+                return False
+        elif shared.get(resource.name, (group.name, resource.name)) not in kernel.services and resource.is_service:
+            return False
+    return True
+
+
+def _is_connected(machine: SimMachine) -> bool:
+    network = machine.world.network
+    return network.can_ping(machine.index) if network.has_ping_node else network.is_on_lan(machine.index)
+
+
+def _can_be_fenced(machine: SimMachine, config: ClusterConfig) -> bool:
+    return machine.name in config.fenceable_nodes and not machine.lacks_sbd and not machine.world.fence_devices_fail
+
+
+def _list_agents(machine: SimMachine, group: GroupDef) -> list[AgentBehavior]:
+    return [machine.find_agent(group.name, resource) for resource in group.resources]
+
+
+def _is_equipped(machine: SimMachine, group: GroupDef) -> bool:
+    """True if the machine has the software and the data for the group, and passes its checks."""
+    if group.name in machine.held_groups or machine.host_problems.get(group.name):
         return False
-    if network.has_ping_node and not network.can_ping(machine.index):
+    checks = (*group.checks, *(resource.check for resource in group.resources if resource.check))
+    if any(machine.checker_down or check.name in machine.failing_checks for check in checks):
         return False
-    local_group = engine.state.groups[group]
-    if (
-        eligibility.find_local_blocker(engine.state, local_group, machine.now)
-        or local_group.phase is GroupPhase.BLOCKED
-    ):
-        return False  # an override applies, or a stop failed and only an operator knows what is still running
-    if local_group.phase is GroupPhase.PROBING and _has_broken_status(machine, group):
-        return False  # without a status result the state is unknown, which never counts as stopped
-    if not world.is_gated[group] and not engine.state.peer_base_ips:
-        return False  # a peer that was never heard cannot be probed; an operator must confirm that it is off
-    if not peer.powered:
-        return True
-    gated = world.is_gated[group] and peer.kernel.supports_guard and peer.kernel.guard_installed
-    if peer.paused:
-        return gated or not network.has_ping_node  # it does not respond, so even an exclusive group is taken (H1)
-    if peer.frozen or peer.pulse_suspended or (peer.pulse_core is None and not peer.restart_pending):
-        return gated
-    return (
-        world.is_gated[group]
-        and network.has_ping_node
-        and not network.is_on_lan(peer.index)
-        and _can_release(peer, group)
+    replicas = (machine.replicas[name].state for name in group.drbd_resources)
+    if not all(replica.disk is DiskState.UP_TO_DATE and replica.is_peer_excluded for replica in replicas):
+        return False
+    return not any(
+        agent.is_missing or agent.lacks_software or agent.lifetime_ns or (agent.failing | agent.hanging) - {"stop"}
+        for agent in _list_agents(machine, group)
     )
 
 
-def _has_broken_status(machine: SimMachine, group: str) -> bool:
-    """True if the status operation of one of the group's scripts fails or hangs."""
-    agents = (agent for (name, _), agent in machine.agents.items() if name == group)
-    return any("status" in agent.failing | agent.hanging for agent in agents)
-
-
-def _can_release(peer: SimMachine, group: str) -> bool:
-    """True if the peer's daemon is responsive and the group is neither stopping nor blocked there."""
-    engine = peer.engine
-    return engine is not None and not peer.daemon_hung and engine.state.groups[group].phase not in STOPPING_PHASES
+def _meets_constraints(machine: SimMachine, group: GroupDef) -> bool:
+    for other in machine.config.groups:
+        if other.name in group.runs_with and not is_serving(machine, other):
+            return False
+        if other.name in group.starts_after and not any(is_serving(one, other) for one in machine.world.machines):
+            return False
+        is_rival = other.name in group.never_with or group.name in other.never_with
+        if is_rival and other.name in machine.kernel.records:
+            return False
+    return True

@@ -66,6 +66,8 @@ class MajorityChecker(InvariantChecker):
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         self.check_single_owner(machine, renewal.group)
+        if renewal.open_gate:
+            self.check_addresses()
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:

@@ -1,7 +1,10 @@
 """Check invariant M: a group with `failover: manual` changes nodes only by command, or if its node gives it up.
 
 A node gives a group up by completing a stop that it has chosen, as in a planned move or a clean shutdown, or by passing
-it on while it is stopped. The check follows the operations and the log, and knows nothing of reservations.
+it on while it is stopped. An owner that has lost power may have data that no other node has. Until it has served again,
+it gives the group up only at an operator's request, and not because a start has failed.
+
+The check follows the operations and the log, and knows nothing of reservations.
 """
 
 from __future__ import annotations
@@ -9,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER
@@ -18,6 +22,7 @@ if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
 
 _FORCED_STOPS = frozenset({*OwnershipLoss, "abandoned"})
+_REQUESTED_STOPS = frozenset({"pinned", "group-removed", Blocker.STOPPED, Blocker.STANDBY_HERE})
 
 
 class ManualFailoverChecker:
@@ -26,10 +31,20 @@ class ManualFailoverChecker:
     def __init__(self, record_violation: Callable[[str, str, str], None]) -> None:
         self._record_violation = record_violation
         self._owners: dict[str, str] = {}  # by group, the node that has started it last and has not given it up
+        self._served: dict[str, str] = {}  # by group, the node on which a start has last succeeded
+        self._recovering: set[str] = set()  # the groups that have not served since their owner lost power
+        self._standby: set[str] = set()
 
-    def on_command(self, command: Command) -> None:
+    def on_command(self, machine: SimMachine, command: Command) -> None:
         if command.verb is CommandVerb.START:
-            self._owners.pop(command.group, None)
+            self._release(command.group)
+        elif command.verb is CommandVerb.STANDBY:
+            self._standby.add(command.node or machine.name)
+        elif command.verb is CommandVerb.ONLINE:
+            self._standby.discard(command.node or machine.name)
+
+    def on_power_off(self, machine: SimMachine) -> None:
+        self._recovering.update(name for name in _list_manual_groups(machine) if self._served.get(name) == machine.name)
 
     def on_step(self, machine: SimMachine, effects: list[Effect]) -> None:
         for effect in effects:
@@ -37,8 +52,11 @@ class ManualFailoverChecker:
                 continue
             if effect.code == "maintenance-adopted":  # the operator has chosen where it runs
                 self._owners[effect.about] = machine.name
-            elif self._owners.get(effect.about) == machine.name and _gives_up(effect):
-                del self._owners[effect.about]
+            elif effect.code == "group-started":
+                self._served[effect.about] = machine.name
+                self._recovering.discard(effect.about)
+            elif self._owners.get(effect.about) == machine.name and self._gives_up(machine, effect):
+                self._release(effect.about)
         for effect in effects:
             if type(effect) is RunOperation and effect.operation == "start":
                 self._check_start(machine, effect.group)
@@ -46,10 +64,21 @@ class ManualFailoverChecker:
     def _check_start(self, machine: SimMachine, name: str) -> None:
         owner = self._owners.get(name, machine.name)
         self._owners[name] = machine.name
-        manual = (group.name for group in machine.config.groups if group.takeover_delay_ns == MANUAL_TAKEOVER)
-        if owner != machine.name and name in manual:
+        if owner != machine.name and name in _list_manual_groups(machine):
             self._record_violation("M", name, f"{machine.name} took {name} over from {owner} without a command")
 
+    def _gives_up(self, machine: SimMachine, event: LogEvent) -> bool:
+        if event.code not in ("group-stopped", "handed-over"):
+            return False
+        reason = dict(event.args)["why"]
+        is_requested = reason in _REQUESTED_STOPS or machine.name in self._standby
+        return reason not in _FORCED_STOPS and (is_requested or event.about not in self._recovering)
 
-def _gives_up(event: LogEvent) -> bool:
-    return event.code in ("group-stopped", "handed-over") and dict(event.args)["why"] not in _FORCED_STOPS
+    def _release(self, name: str) -> None:
+        self._owners.pop(name, None)
+        self._served.pop(name, None)
+        self._recovering.discard(name)
+
+
+def _list_manual_groups(machine: SimMachine) -> list[str]:
+    return [group.name for group in machine.config.groups if group.takeover_delay_ns == MANUAL_TAKEOVER]

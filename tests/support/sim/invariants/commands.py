@@ -1,0 +1,124 @@
+"""Track what the operator has commanded, for invariant P: a group that the operator has stopped does not start.
+
+A node must obey a command once it can know of it: it has accepted it, or has been in contact with a node that knows.
+A new daemon must first catch up with the nodes that it can hear. Commands that were given without knowledge of each
+other may take effect in either order.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from hbcore.engine.engine import Engine
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import NEVER
+from tests.support.sim.invariants.history import WorldHistory, has_working_disk, is_responsive
+
+if TYPE_CHECKING:
+    from tests.support.sim.cluster.machine import SimMachine
+
+_REVERSED_VERBS = {
+    CommandVerb.START: CommandVerb.STOP,
+    CommandVerb.ONLINE: CommandVerb.STANDBY,
+    CommandVerb.MAINTENANCE_OFF: CommandVerb.MAINTENANCE_ON,
+}
+
+
+@dataclass(slots=True)
+class _Setting:
+    """The latest command that has set or reversed a stop, a standby or a maintenance.
+
+    Attributes:
+        is_certain: No other command competes with it.
+        engine: The one that accepted it, at `at_ns`.
+        informed_ns: By machine, since when it must have had the command on its disk.
+        unsaved: The machines whose disks have been faulty since, and which may therefore forget it.
+    """
+
+    is_set: bool
+    is_certain: bool
+    engine: Engine | None
+    at_ns: int
+    informed_ns: dict[SimMachine, int] = field(default_factory=dict)
+    unsaved: set[SimMachine] = field(default_factory=set)
+
+    def known_since_ns(self, machine: SimMachine) -> int:
+        return self.at_ns if machine.engine is self.engine else self.informed_ns.get(machine, NEVER)
+
+
+class CommandLedger:
+    """The accepted commands of one run, and the nodes that must know of them."""
+
+    def __init__(self, history: WorldHistory) -> None:
+        self._history = history
+        self._settings: dict[tuple[CommandVerb, str], _Setting] = {}  # by the verb that sets it, and group or node
+
+    def on_command(self, machine: SimMachine, command: Command) -> None:
+        verb = _REVERSED_VERBS.get(command.verb, command.verb)
+        is_set = verb is command.verb
+        if verb is CommandVerb.STOP:
+            self._record(machine, (verb, command.group), is_set=is_set)
+        elif verb is CommandVerb.STANDBY:
+            self._record(machine, (verb, command.node or machine.name), is_set=is_set)
+        elif verb is CommandVerb.MAINTENANCE_ON and (is_set or not (command.group or command.node)):
+            self._record(machine, (verb, ""), is_set=is_set)  # any maintenance counts as one of the whole cluster
+        elif verb is CommandVerb.FENCE and not command.device:
+            self._history.nodes[machine].met.add(command.node)
+        elif verb is CommandVerb.UNDO:
+            for setting in self._settings.values():
+                setting.is_certain = False
+
+    def _record(self, machine: SimMachine, key: tuple[CommandVerb, str], *, is_set: bool) -> None:
+        world = machine.world
+        previous = self._settings.get(key)
+        if not is_set and (previous is None or (previous.is_certain and not previous.is_set)):
+            return
+        is_certain = (
+            previous is None
+            or len(previous.informed_ns) == len(world.machines)
+            or (previous.is_certain and previous.known_since_ns(machine) < NEVER)
+        )
+        self._settings[key] = _Setting(is_set, is_certain, machine.engine, world.now)
+        self.sample()
+
+    def on_new_daemon(self, machine: SimMachine) -> None:
+        is_disk_replaced = machine.kernel.stored is not machine.last_written
+        for setting in self._settings.values():
+            if is_disk_replaced or machine in setting.unsaved:
+                setting.informed_ns.pop(machine, None)
+
+    def sample(self) -> None:
+        history = self._history
+        machines = history.world.machines
+        for (verb, subject), setting in self._settings.items():
+            for target in machines:
+                if verb is CommandVerb.STOP and all(group.name != subject for group in target.config.groups):
+                    setting.is_certain = False  # a stop may end with its group
+                if target in setting.informed_ns:
+                    continue
+                if not has_working_disk(target):
+                    setting.unsaved.add(target)
+                if any(history.has_synchronized(one, target, setting.known_since_ns(one)) for one in machines):
+                    setting.informed_ns[target] = history.world.now
+
+    def may_apply(self, machine: SimMachine, verb: CommandVerb, subject: str = "") -> bool:
+        """True if the machine may be obeying a STOP of a group, a STANDBY of a node, or any MAINTENANCE_ON."""
+        setting = self._settings.get((verb, subject))
+        if setting is None:
+            return False
+        if verb is CommandVerb.MAINTENANCE_ON and len(setting.informed_ns) < len(machine.world.machines):
+            return True  # its end needs every server
+        return setting.is_set or not setting.is_certain or setting.known_since_ns(machine) == NEVER
+
+    def forbids_start(self, machine: SimMachine, group: str) -> bool:
+        """True if the operator has stopped the group, and the machine must know that."""
+        setting = self._settings.get((CommandVerb.STOP, group))
+        if setting is None or not setting.is_set or not setting.is_certain:
+            return False
+        nodes = self._history.nodes
+        return setting.known_since_ns(machine) < NEVER or any(
+            max(informed_ns, nodes[peer].audible_since_ns.get(machine, NEVER)) < nodes[machine].started_ns
+            for peer, informed_ns in setting.informed_ns.items()
+            if is_responsive(peer)
+        )

@@ -1,0 +1,89 @@
+"""The checks that every random run adds: I, A, P, L5, and L1 for clusters of any size.
+
+They assume that only faults and commands act on the cluster. A test that edits an engine's state would trip them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from hbcore.engine.engine import Engine
+from hbcore.model.commands import Command
+from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunOperation, SetLeases
+from hbcore.model.events import Event
+from tests.support.sim.invariants.addresses import AddressChecker
+from tests.support.sim.invariants.commands import CommandLedger
+from tests.support.sim.invariants.group_state import iter_contradictions
+from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory
+from tests.support.sim.invariants.livelock import LivelockChecker
+from tests.support.sim.invariants.liveness import LivenessChecker
+
+if TYPE_CHECKING:
+    from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
+
+
+class StrictChecks:
+    """The checks of one run. Each violation is passed once to `record_violation(invariant, group, text)`."""
+
+    def __init__(self, world: SimWorld, record_violation: Callable[[str, str, str], None]) -> None:
+        self._record_violation = record_violation
+        self._reported: set[tuple[str, str, str]] = set()
+        self._leases: dict[SimMachine, set[str]] = {}
+        self.history = WorldHistory(world)
+        self.addresses = AddressChecker(world, self._report)
+        self._commands = CommandLedger(self.history)
+        self._livelock = LivelockChecker(self.history, self._report)
+        self.liveness = LivenessChecker(self.history, self._commands, self._report)
+        world.schedule(SAMPLE_INTERVAL_NS, self._sample)
+
+    def _report(self, invariant: str, group: str, text: str) -> None:
+        if (invariant, group, text) not in self._reported:
+            self._reported.add((invariant, group, text))
+            self._record_violation(invariant, group, text)
+
+    def _sample(self) -> None:
+        self.history.sample()
+        self._commands.sample()
+        self._livelock.sample()
+        self.liveness.sample()
+        self.addresses.check()
+        self.history.world.schedule(SAMPLE_INTERVAL_NS, self._sample)
+
+    def on_command(self, machine: SimMachine, command: Command) -> None:
+        self._commands.on_command(machine, command)
+        self._livelock.on_command()
+
+    def on_step(self, machine: SimMachine, engine: Engine, events: Sequence[Event], effects: list[Effect]) -> None:
+        if self.history.nodes[machine].engine is not engine:
+            self.history.on_new_daemon(machine)
+            self._commands.on_new_daemon(machine)
+            self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
+        self.history.on_events(machine, events)
+        self._livelock.on_step(machine)
+        for effect in effects:
+            self._on_effect(machine, effect)
+        for group in engine.state.groups.values():
+            for text in iter_contradictions(engine.state, group, self._leases[machine]):
+                self._report("I", group.name, f"{machine.name} is in phase {group.phase}, but {text}")
+
+    def _on_effect(self, machine: SimMachine, effect: Effect) -> None:
+        if type(effect) is RunOperation:
+            self.history.nodes[machine].operations[effect.op] = effect
+            self._livelock.on_operation(machine, effect)
+            if effect.operation == "start" and self._commands.forbids_start(machine, effect.group):
+                self._report("P", effect.group, f"{machine.name} started {effect.resource.name} of a stopped group")
+        elif type(effect) is PersistState:
+            self._livelock.on_write(machine)
+        elif type(effect) is SetLeases:
+            self._leases[machine] = {lease.group for lease in effect.held}
+        elif type(effect) is FenceNode and not effect.status_only:
+            self.history.on_fence(machine, effect)
+        elif type(effect) is LogEvent and effect.code == "stop-blocked":
+            self._check_block(machine, effect.about)
+
+    def _check_block(self, machine: SimMachine, group: str) -> None:
+        """Report a needless block, which the cleanup by a scenario's operator would hide."""
+        if not self.history.nodes[machine].has_failed_stop(group):
+            self._report("L1", group, f"{machine.name} is blocked, although no stop has failed")
