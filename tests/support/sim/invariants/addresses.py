@@ -1,6 +1,6 @@
 """Check invariant A: an address answers on at most one node, whichever groups and versions have put it there.
 
-A duplicate is excused during a protection gap (safety.md 4), and while the nodes resolve it afterward.
+A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one.
 """
 
 from __future__ import annotations
@@ -38,15 +38,21 @@ class AddressChecker:
         self._world = world
         self._record_violation = record_violation
         self._gap_seen_ns = 0
+        self._duplicates: set[tuple[str, str, str]] = set()  # (node, node, address) at the latest check
 
     def check(self) -> None:
         """Call this whenever an address is added or a gate opens, and periodically."""
         world = self._world
         if self._is_pair_in_gap():
             self._gap_seen_ns = world.now
+        previous = self._duplicates
+        self._duplicates = set()
         for first, second in combinations([one for one in world.machines if one.kernel.addresses], 2):
             for ip in sorted(first.kernel.addresses & second.kernel.addresses):
-                if _is_answering(first, ip) and _is_answering(second, ip) and not self._is_excused(first, second, ip):
+                if not _is_answering(first, ip) or not _is_answering(second, ip):
+                    continue
+                self._duplicates.add((first.name, second.name, ip))
+                if (first.name, second.name, ip) not in previous and not self._is_excused(first, second, ip):
                     self._record_violation("A", find_holder(first, ip), f"{first.name} and {second.name} have {ip}")
 
     def _is_pair_in_gap(self) -> bool:

@@ -44,7 +44,7 @@ from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.pulse.core import MAX_SEND_TIMES
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
-from hbcore.model.commands import Command
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
@@ -366,6 +366,8 @@ class InvariantChecker:
             )
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
+        if command.verb is CommandVerb.FENCE:  # it shortens the time limit
+            self._eligible_since_ns.clear()
         self.manual_failover.on_command(machine, command)
         if self.strict is not None:
             self.strict.on_command(machine, command)
@@ -404,7 +406,8 @@ class InvariantChecker:
                     continue
                 node = self.history.nodes[machine]
                 limit_ns = self.takeover_limit_ns + node.backoff_ns(group.name)
-                limit_ns += sum(run.timeout_ns for run in node.operations.values() if run.group == group.name)
+                if node.is_hanging(group.name):
+                    self._eligible_since_ns[key] = world.now
                 if machine.peer.name not in node.met:
                     limit_ns += world.config.timing.initdead_ns
                 if world.now - self._eligible_since_ns.get(key, world.now) > limit_ns:

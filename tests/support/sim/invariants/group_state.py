@@ -60,8 +60,10 @@ def iter_contradictions(state: EngineState, group: Group, leases: Container[str]
     for entry in lifecycle.resources:
         if entry.state not in rule.resource_states:
             yield f"{entry.resource.name} is {entry.state}"
-        if text := _check_resource(entry) or _check_flags(group, entry) or (is_running and _check_supervision(entry)):
+        if text := _check_resource(entry) or _check_flags(group, entry):
             yield f"{entry.resource.name} is {entry.state} and {text}"
+        if is_running and _is_unwatched(entry):
+            yield f"{entry.resource.name} has no monitor scheduled"
 
 
 def _uses_lease(state: EngineState, group: Group) -> bool:
@@ -129,10 +131,7 @@ def _check_flags(group: Group, entry: ResourceState) -> str:
     return ""
 
 
-def _check_supervision(entry: ResourceState) -> str:
-    """Check a resource of a running group."""
+def _is_unwatched(entry: ResourceState) -> bool:
     if entry.next_monitor_ns or entry.op or entry.is_deferred:
-        return ""
-    if entry.state is ResourcePhase.STARTED and entry.resource.is_monitored:
-        return "has no monitor scheduled"
-    return ""
+        return False
+    return entry.state is ResourcePhase.STARTED and entry.resource.is_monitored

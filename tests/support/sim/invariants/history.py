@@ -49,6 +49,7 @@ class NodeHistory:
     Attributes:
         engine: That of its latest daemon, which took its first step at `started_ns`.
         operations: That daemon's operations in progress, by ID.
+        hanging: The IDs of its operations that run until their timeout, even if the agent is repaired meanwhile.
         failures: By group, how many operations have failed since the machine booted.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
@@ -59,6 +60,7 @@ class NodeHistory:
     started_ns: int = 0
     pulse_started_ns: int = 0
     operations: dict[int, RunOperation] = field(default_factory=dict)
+    hanging: set[int] = field(default_factory=set)
     failures: Counter[str] = field(default_factory=Counter)
     failed_stops: set[tuple[str, str]] = field(default_factory=set)
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
@@ -66,6 +68,9 @@ class NodeHistory:
 
     def is_busy(self, group: str) -> bool:
         return any(run.group == group for run in self.operations.values())
+
+    def is_hanging(self, group: str) -> bool:
+        return any(run.group == group and op in self.hanging for op, run in self.operations.items())
 
     def has_failed_stop(self, group: str) -> bool:
         return any(name == group for name, _ in self.failed_stops)
@@ -112,6 +117,7 @@ class WorldHistory:
         node.engine = machine.engine
         node.started_ns = self.world.now
         node.operations.clear()
+        node.hanging.clear()
         node.audible_since_ns.clear()
         if node.pulse_started_ns != machine.pulse.started_ns:
             node.pulse_started_ns = machine.pulse.started_ns
@@ -119,6 +125,12 @@ class WorldHistory:
 
     def on_power_off(self, machine: SimMachine) -> None:
         self.nodes[machine] = NodeHistory()
+
+    def on_operation(self, machine: SimMachine, run: RunOperation) -> None:
+        node = self.nodes[machine]
+        node.operations[run.op] = run
+        if run.operation in machine.find_agent(run.group, run.resource).hanging:
+            node.hanging.add(run.op)
 
     def on_events(self, machine: SimMachine, events: Sequence[Event]) -> None:
         for event in events:

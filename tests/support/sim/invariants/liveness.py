@@ -9,6 +9,8 @@ from collections.abc import Callable
 from itertools import combinations_with_replacement
 from typing import TYPE_CHECKING
 
+from msgspec import Struct
+
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.replication import DiskState
@@ -23,6 +25,11 @@ if TYPE_CHECKING:
 MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 
 
+class _Wait(Struct):
+    elapsed_ns: int = 0
+    limit_ns: int = 0
+
+
 class LivenessChecker:
     """The conditions under which a group must be served, and a check of them for clusters of any size."""
 
@@ -33,7 +40,7 @@ class LivenessChecker:
         self._history = history
         self._commands = commands
         self._record_violation = record_violation
-        self._waited_ns: dict[tuple[SimMachine, str], int] = {}  # by candidate and group
+        self._waits: dict[tuple[SimMachine, str], _Wait] = {}  # by candidate and group
         self._conditions: object = None
 
     def can_run(self, machine: SimMachine, group: GroupDef) -> bool:
@@ -116,18 +123,20 @@ class LivenessChecker:
         machines = self._world.machines
         nodes = self._history.nodes
         conditions = [(machine.engine, machine.config.version) for machine in machines]
-        previous = self._waited_ns if conditions == self._conditions else {}
+        previous = self._waits if conditions == self._conditions else {}
         self._conditions = conditions
-        self._waited_ns = {}
+        self._waits = {}
         newest = max(machines, key=lambda machine: (machine.config.version.number, is_responsive(machine))).config
         for group in newest.groups:
             if group.drbd_resources or any(is_serving(machine, group) for machine in machines):
                 continue  # D5 judges the groups with DRBD
             is_busy = any(node.operations for node in nodes.values())
             for machine in self.list_candidates(newest, group):
-                waited_ns = previous.get((machine, group.name), 0) + (0 if is_busy else SAMPLE_INTERVAL_NS)
-                self._waited_ns[machine, group.name] = waited_ns
-                if waited_ns > self._limit_ns(machine, group):
+                wait = self._waits[machine, group.name] = previous.get((machine, group.name)) or _Wait()
+                wait.limit_ns = max(wait.limit_ns, self._limit_ns(machine, group))
+                if not is_busy:
+                    wait.elapsed_ns += SAMPLE_INTERVAL_NS
+                if wait.elapsed_ns > wait.limit_ns:
                     self._record_violation("L1", group.name, f"{machine.name} could serve it, but no node does")
 
     def _limit_ns(self, machine: SimMachine, group: GroupDef) -> int:

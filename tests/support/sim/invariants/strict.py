@@ -33,9 +33,9 @@ class StrictChecks:
         self._leases: dict[SimMachine, set[str]] = {}
         self.history = WorldHistory(world)
         self.addresses = AddressChecker(world, self._report)
-        self._commands = CommandLedger(self.history)
+        self.commands = CommandLedger(self.history)
         self._livelock = LivelockChecker(self.history, self._report)
-        self.liveness = LivenessChecker(self.history, self._commands, self._report)
+        self.liveness = LivenessChecker(self.history, self.commands, self._report)
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
     def _report(self, invariant: str, group: str, text: str) -> None:
@@ -45,20 +45,20 @@ class StrictChecks:
 
     def _sample(self) -> None:
         self.history.sample()
-        self._commands.sample()
+        self.commands.sample()
         self._livelock.sample()
         self.liveness.sample()
         self.addresses.check()
         self.history.world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
-        self._commands.on_command(machine, command)
+        self.commands.on_command(machine, command)
         self._livelock.on_command()
 
     def on_step(self, machine: SimMachine, engine: Engine, events: Sequence[Event], effects: list[Effect]) -> None:
         if self.history.nodes[machine].engine is not engine:
             self.history.on_new_daemon(machine)
-            self._commands.on_new_daemon(machine)
+            self.commands.on_new_daemon(machine)
             self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
         self.history.on_events(machine, events)
         self._livelock.on_step(machine)
@@ -70,9 +70,9 @@ class StrictChecks:
 
     def _on_effect(self, machine: SimMachine, effect: Effect) -> None:
         if type(effect) is RunOperation:
-            self.history.nodes[machine].operations[effect.op] = effect
+            self.history.on_operation(machine, effect)
             self._livelock.on_operation(machine, effect)
-            if effect.operation == "start" and self._commands.forbids_start(machine, effect.group):
+            if effect.operation == "start" and self.commands.forbids_start(machine, effect.group):
                 self._report("P", effect.group, f"{machine.name} started {effect.resource.name} of a stopped group")
         elif type(effect) is PersistState:
             self._livelock.on_write(machine)

@@ -1,0 +1,276 @@
+"""Each check of the random runs reports a defect that is put into the engine for that purpose."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine import controller, idle_groups
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.resource_state import Operation, ResourcePhase
+from hbcore.engine.policy import delayed_takeover, eligibility
+from hbcore.engine.state import EngineState
+from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
+from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
+from hbcore.model.events import Tick
+from tests.sim.scenarios.edit_scenario import EditScenario
+from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
+from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch
+from tests.sim.scenarios.lifecycle_scenario import GROUP_CHECK
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import build_cluster, with_ping_node, with_takeover_delay
+from tests.support.sim.invariants.group_state import iter_contradictions
+from tests.support.sim.invariants.livelock import MAX_STEPS_PER_SAMPLE, LivelockError
+from tests.support.sim.invariants.majority import MajorityChecker
+
+WEB = "httpd0"
+PAIR = build_cluster(2)
+TIMING = Timing(250 * MS, 600 * MS, SECOND, 2 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
+
+
+def start(config: ClusterConfig = PAIR) -> SimWorld:
+    world = SimWorld(replace(with_ping_node(config), timing=TIMING), MajorityChecker())
+    world.checker.enable_strict_checks()
+    for machine in world.machines:
+        machine.boot()
+    assert run(world, 3) == set()
+    assert world.active_nodes(WEB) == [0]
+    return world
+
+
+def run(world: SimWorld, seconds: float) -> set[str]:
+    """Advance the world, and return the invariants that have been violated so far."""
+    world.run(seconds)
+    return {violation.invariant for violation in world.checker.violations}
+
+
+def get_state(machine: SimMachine) -> EngineState:
+    assert machine.engine is not None
+    return machine.engine.state
+
+
+def add_rule(monkeypatch: pytest.MonkeyPatch, rule: Callable[[Group, int], None]) -> None:
+    """Apply `rule` to every running group after each evaluation."""
+    evaluate = controller.evaluate_group
+
+    def evaluate_with_rule(state: EngineState, group: Group, now_ns: int) -> None:
+        evaluate(state, group, now_ns)
+        if group.phase is GroupPhase.RUNNING:
+            rule(group, now_ns)
+
+    monkeypatch.setattr(controller, "evaluate_group", evaluate_with_rule)
+
+
+# -- I -----------------------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def owner() -> EngineState:
+    return get_state(start(build_cluster(3)).machines[0])
+
+
+@pytest.mark.parametrize(
+    ("part", "fields"),
+    [
+        ("ownership", {"confirmed": False}),
+        ("ownership", {"released": True}),
+        ("election", {"vote": "node2"}),
+        ("lifecycle", {"phase": GroupPhase.STOPPING}),
+        ("lifecycle", {"removing_addresses": True}),
+        ("lifecycle", {"has_started": False}),
+        ("lifecycle", {"seeks_stray_copies": True}),
+        ("lifecycle", {"exclusive": True}),
+        ("service", {"state": ResourcePhase.UNKNOWN}),
+        ("service", {"record": None}),
+        ("service", {"op": 1, "operation": Operation.STOP}),
+        ("service", {"state": ResourcePhase.STOPPED, "is_unprobed": True}),
+        ("service", {"is_deferred": True, "is_unprobed": True}),
+        ("service", {"is_obsolete": True}),
+        ("service", {"state": ResourcePhase.FAILED, "is_settling": True}),
+        ("service", {"op": 0, "next_monitor_ns": 0}),
+    ],
+    ids=str,
+)
+def test_contradiction_in_a_running_group(
+    monkeypatch: pytest.MonkeyPatch, owner: EngineState, part: str, fields: dict[str, object]
+) -> None:
+    group = owner.groups[WEB]
+    assert not list(iter_contradictions(owner, group, {WEB}))
+    for name, value in fields.items():
+        monkeypatch.setattr(group.lifecycle.resources[1] if part == "service" else getattr(group, part), name, value)
+    assert list(iter_contradictions(owner, group, {WEB}))
+
+
+def test_dropped_lease_is_reported_in_the_same_step(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    monkeypatch.setattr(Group, "holds_lease", False)
+    assert world.machines[0].load_config(world.config)
+    assert run(world, 0) == {"I"}
+
+
+# -- L5 ----------------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("disk_latency_ns", "seconds"), [(MS, 0.03), (100 * MS, 6)])
+def test_endless_state_writes(monkeypatch: pytest.MonkeyPatch, disk_latency_ns: int, seconds: float) -> None:
+    world = start()
+    machine = world.machines[0]
+    machine.disk_latency_ns = disk_latency_ns
+    state = get_state(machine)
+
+    def write_again(group: Group, now_ns: int) -> None:
+        if state.durable_seq == state.persist_seq:
+            state.overrides.put("clear", "other", "1", now_s=1)
+
+    add_rule(monkeypatch, write_again)
+    monkeypatch.setattr(idle_groups, "idle_until_ns", lambda *_: 0)
+    assert machine.load_config(world.config)
+    assert run(world, seconds) == {"L5"}
+
+
+def test_endless_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    add_rule(monkeypatch, lambda group, now_ns: group.lifecycle.begin_recovery(now_ns, "httpd"))
+    assert world.machines[0].load_config(world.config)
+    assert run(world, 1) == {"L5"}
+
+
+def test_endless_steps_end_the_run() -> None:
+    machine = start().machines[0]
+    with pytest.raises(LivelockError):
+        for _ in range(MAX_STEPS_PER_SAMPLE + 1):
+            machine.send_event(Tick())
+
+
+def test_endless_commits() -> None:
+    scenario = EditScenario(0)
+    node = scenario.nodes[0]
+    for _ in range(10):
+        assert node.commit(node.head.derive(node.files))
+    assert run(scenario.world, 0) == {"L5"}
+
+
+# -- A and S1 ----------------------------------------------------------------------------------------------------------
+
+
+def test_address_in_two_groups() -> None:
+    config = build_cluster(3, groups=2)
+    first, second = config.groups
+    second = replace(second, resources=(*second.resources, first.resources[0]))
+    configs = (replace(config, groups=(first, second)),) * 3
+    world = SimWorld(config, MajorityChecker(), configs=configs)
+    world.checker.enable_strict_checks()
+    for machine in world.machines:
+        machine.boot()
+    assert "A" in run(world, 2)
+
+
+def test_service_is_exempt_only_while_its_groups_are_non_exclusive() -> None:
+    scenario = EditScenario(0)
+    service = SERVICES["web"][0]
+
+    def start_copy(machine: SimMachine, *, exclusive: bool) -> set[str]:
+        group = build_group(machine.config.nodes, ADDRESSES[1], service, exclusive=exclusive)
+        machine.kernel.write_record(GroupRecord(group, (ResourceRecord(service.name, RecordStage.STARTED),)))
+        machine.finish_script(True, scenario.world.shared_services[service.name], machine.daemon_starts)
+        return run(scenario.world, 0)
+
+    first, second = scenario.world.machines
+    assert start_copy(first, exclusive=False) == start_copy(second, exclusive=False) == set()
+    assert start_copy(second, exclusive=True) == {"S1"}
+
+
+# -- L1 and L4 ---------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_blocker_without_a_cause_is_no_excuse(monkeypatch: pytest.MonkeyPatch, nodes: int) -> None:
+    world = start(build_cluster(nodes))
+    monkeypatch.setattr(eligibility, "_local_blockers", lambda *_: [Blocker.FAILED_HERE])
+    world.machines[0].power_off()
+    assert run(world, 13) == {"L1"}
+
+
+def test_pair_must_take_over_from_a_frozen_peer_despite_a_blocker(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    monkeypatch.setattr(eligibility, "_local_blockers", lambda *_: [Blocker.FAILED_HERE])
+    world.checker.check_liveness()
+    world.machines[0].freeze()
+    assert run(world, 3) == set()
+    world.checker.check_liveness()
+    assert run(world, 0) == {"L1"}
+
+
+def test_missing_agent_is_an_excuse() -> None:
+    world = start()
+    world.machines[1].agents[WEB, "httpd"] = AgentBehavior(is_missing=True)
+    world.machines[1].kill_daemon()
+    world.machines[0].power_off()
+    assert run(world, 35) == set()
+    assert world.active_nodes(WEB) == []
+
+
+def test_block_without_a_failed_stop(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    add_rule(monkeypatch, lambda group, now_ns: group.lifecycle._block(group.lifecycle.resources[1], now_ns))
+    assert world.machines[0].load_config(world.config)
+    assert run(world, 0) == {"L1"}
+
+
+def test_blocker_does_not_excuse_an_unhealthy_owner(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(replace(PAIR, groups=(replace(PAIR.groups[0], checks=(GROUP_CHECK,)),)))
+    UnhealthyOwnerWatch(world, world.checker._record_violation)
+    monkeypatch.setattr(eligibility, "_peer_blockers", lambda *_: [Blocker.PEER_NOT_READY])
+    world.machines[0].failing_checks.add(GROUP_CHECK.name)
+    assert run(world, 4) == {"L4"}
+
+
+# -- P and M -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("is_wiped", "expected"), [(False, {"P"}), (True, set())])
+def test_stop_that_is_forgotten_at_boot(monkeypatch: pytest.MonkeyPatch, is_wiped: bool, expected: set[str]) -> None:
+    world = start()
+    assert world.machines[1].run_command("group-stop", group=WEB) == ""
+    assert run(world, 2) == set()
+    monkeypatch.setattr(EngineState, "is_enabled", lambda *_: True)
+    for machine in world.machines:
+        machine.power_off()
+        if is_wiped:
+            machine.kernel.stored = StoredState()
+        machine.boot()
+    assert run(world, 3) == expected
+    assert world.active_nodes(WEB)
+
+
+def test_returning_node_must_catch_up_on_a_stop() -> None:
+    world = start()
+    first, second = world.machines
+    assert world.checker.strict is not None
+    commands = world.checker.strict.commands
+    first.power_off()
+    world.run(3)
+    assert second.run_command("group-stop", group=WEB) == ""
+    world.run(2)
+    assert not commands.forbids_start(first, WEB)
+    first.boot()
+    world.run(0.3)
+    assert commands.forbids_start(first, WEB)
+
+
+@pytest.mark.parametrize(("is_broken", "expected"), [(False, set()), (True, {"M"})])
+def test_failed_start_after_a_blackout(monkeypatch: pytest.MonkeyPatch, is_broken: bool, expected: set[str]) -> None:
+    world = start(with_takeover_delay(PAIR))
+    if is_broken:
+        monkeypatch.setattr(delayed_takeover, "awaits_recovery", lambda *_: False)
+    world.machines[0].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    for machine in world.machines:
+        machine.power_off()
+        machine.boot()
+    assert run(world, 4) == expected
