@@ -292,3 +292,17 @@ def test_delay_counts_from_the_loss_and_not_from_the_start(is_blackout: bool) ->
 @pytest.mark.parametrize("seed", range(20))
 def test_random_faults_and_a_blackout_cause_no_takeover(seed: int) -> None:
     assert run_majority_plan(random_cluster.draw_plan(seed, manual=True)).violations == []
+
+
+def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage() -> None:
+    sim = start_on_node2("pair", WEB, MANUAL_TAKEOVER)
+    sim.node(1).hang_daemon()
+    sim.world.network.switches_down.add("eth0")
+    sim.run(3)
+    sim.node(1).power_off()
+    sim.run(5)
+    assert not sim.node(2).kernel.services
+    sim.world.network.heal()
+    sim.node(1).boot()
+    sim.run(5)
+    assert sim.owners(WEB) == ["node2"]

@@ -29,6 +29,7 @@ from hbcore.model.heartbeat import GroupReport, GroupRunState, Override, Ownersh
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
 CONFIRM_LOSS_DEADTIMES = 2
 RECOVERY = "recovery"  # `Override.reason` of a reservation that its node has renewed without having given the group up
+_CUT_OFF_LOSSES = (OwnershipLoss.LEASE_EXPIRED, OwnershipLoss.ISOLATED, OwnershipLoss.ONE_WAY_CLAIM)
 
 
 def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
@@ -73,7 +74,7 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
-    """Reserve a group with manual failover that this node owned until a crash of its machine or a maintenance."""
+    """Reserve a group with manual failover that this node owned until a crash, an isolation or a maintenance."""
     if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
         return
     if _get_reservation(state, group) or not state.is_enabled(group.name):
@@ -90,7 +91,12 @@ def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def end_reservation(state: EngineState, group: Group, reason: str, now_ns: int) -> None:
-    """Let any node start a stopped group, if `reason` means that this node gives it up of its own accord."""
+    """Let any node start a stopped group, if `reason` means that this node gives it up of its own accord.
+
+    A node of a pair that was cut off reserves the group instead, because its peer may not have recorded the loss.
+    """
+    if reason in _CUT_OFF_LOSSES and not state.uses_majority:
+        reserve_as_last_owner(state, group, now_ns)
     is_requested = reason == "pinned" or state.is_standby(state.node_name)
     if reason in tuple(OwnershipLoss) or (awaits_recovery(state, group) and not is_requested):
         return
