@@ -25,7 +25,7 @@ from hbcore.model.timing import PROFILES
 from tests.sim.scenarios import actions, recovery
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
-from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit
+from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit, has_different_software
 from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -375,9 +375,8 @@ def run_seed(
     stop_rng = RandomStream(seed, "stops")
     if stop_rng.chance(0.2):
         scenario.fail_stops(world.machines[0], stop_rng.duration_ns(3000, 15000))
-    has_actions = swarm.enables("actions", 0.55)
-    has_different_software = swarm.enables("different-software", 0.12)
-    if has_different_software:
+    has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.55)
+    if has_different_software(swarm):
         scenario.remove_unused_agents()
     for _ in range(rng.choice((1, 2, 2, 3)) + 2 * swarm.enables("many-edits", 0.5)):
         if has_actions:
@@ -395,7 +394,7 @@ def run_seed(
             scenario.repair()
     if has_actions:
         recovery.repair(world)
-    elif has_different_software and world.config.fencing:
+    elif has_different_software(swarm) and world.config.fencing:
         for _ in range(REJOIN_S):
             scenario.repair()
             world.run(1)

@@ -67,6 +67,11 @@ def build_group(prefer: tuple[str, ...], *resources: Resource, exclusive: bool =
     return GroupDef(resources[0].name, prefer, resources, exclusive or has_database)
 
 
+def has_different_software(swarm: Swarm) -> bool:
+    """True if one server lacks the agents of new services, and most edits add one."""
+    return swarm.enables("different-software", 0.12)
+
+
 def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[EditKind, ClusterConfig]:
     """Return an edit that changes the groups, and its result.
 
@@ -79,6 +84,8 @@ def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[E
         options = (("plug", str(draw)),)
         config = replace(config, fencing=tuple(replace(device, options=options) for device in config.fencing))
     enabled = swarm.sample("edits", CROSS_GROUP_EDITS if swarm.enables("cross-group", 0.25) else EditKind, 4, 2)
+    if has_different_software(swarm):
+        enabled = [EditKind.ADD_SERVICE, EditKind.ADD_GROUP, enabled[0]]
     attempts = itertools.count()
     while True:
         kind = rng.choice(enabled if next(attempts) < MAX_ATTEMPTS else list(EditKind))
