@@ -72,6 +72,12 @@ def has_different_software(swarm: Swarm) -> bool:
     return swarm.enables("different-software", 0.12)
 
 
+def _select_kinds(swarm: Swarm) -> list[EditKind]:
+    if has_different_software(swarm):
+        return swarm.sample("edits", (EditKind.ADD_SERVICE, EditKind.ADD_GROUP, EditKind.REMOVE_RESOURCE), least=2)
+    return swarm.sample("edits", CROSS_GROUP_EDITS if swarm.enables("cross-group", 0.25) else EditKind, most=4, least=2)
+
+
 def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[EditKind, ClusterConfig]:
     """Return an edit that changes the groups, and its result.
 
@@ -83,9 +89,7 @@ def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[E
     elif draw < 0.4:
         options = (("plug", str(draw)),)
         config = replace(config, fencing=tuple(replace(device, options=options) for device in config.fencing))
-    enabled = swarm.sample("edits", CROSS_GROUP_EDITS if swarm.enables("cross-group", 0.25) else EditKind, 4, 2)
-    if has_different_software(swarm):
-        enabled = [EditKind.ADD_SERVICE, EditKind.ADD_GROUP, enabled[0]]
+    enabled = _select_kinds(swarm)
     attempts = itertools.count()
     while True:
         kind = rng.choice(enabled if next(attempts) < MAX_ATTEMPTS else list(EditKind))
