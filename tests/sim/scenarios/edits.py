@@ -58,7 +58,13 @@ class EditKind(StrEnum):
     ADD_CONSTRAINT = auto()
 
 
-CROSS_GROUP_EDITS = (EditKind.SPLIT, EditKind.MERGE, EditKind.TRANSFER, EditKind.TOGGLE_EXCLUSIVE)
+CROSS_GROUP_EDITS = {  # by weight. Most of them need the second group that a split creates.
+    EditKind.SPLIT: 10.0,
+    EditKind.TRANSFER: 4.0,
+    EditKind.MERGE: 2.0,
+    EditKind.CHANGE_ADDRESS: 1.0,
+    EditKind.TOGGLE_EXCLUSIVE: 1.0,
+}
 MAX_ATTEMPTS = 20  # with the kinds that a run has enabled, none of which may be applicable
 
 
@@ -75,7 +81,9 @@ def has_different_software(swarm: Swarm) -> bool:
 def _select_kinds(swarm: Swarm) -> list[EditKind]:
     if has_different_software(swarm):
         return swarm.sample("edits", (EditKind.ADD_SERVICE, EditKind.ADD_GROUP, EditKind.REMOVE_RESOURCE), least=2)
-    return swarm.sample("edits", CROSS_GROUP_EDITS if swarm.enables("cross-group", 0.25) else EditKind, most=4, least=2)
+    if swarm.enables("cross-group", 0.25):
+        return list(swarm.select("edits", CROSS_GROUP_EDITS, least=2))
+    return swarm.sample("edits", EditKind, most=4, least=2)
 
 
 def draw_edit(config: ClusterConfig, rng: RandomStream, swarm: Swarm) -> tuple[EditKind, ClusterConfig]:
