@@ -8,7 +8,7 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from typing import Literal
 
@@ -88,19 +88,17 @@ async def run_process(
         OSError: The program could not be started.
     """
     output = OutputCollector(max_stdout, max_stderr)
-    transport, _ = await asyncio.get_running_loop().subprocess_exec(
-        lambda: output,
-        *argv,
-        stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
-        stdout=subprocess.PIPE if max_stdout else subprocess.DEVNULL,
-        stderr=subprocess.PIPE if max_stderr else subprocess.DEVNULL,
-        env=env,
-        start_new_session=kill != "process",
-        preexec_fn=preexec_fn,
-    )
-    if isinstance(pipe := transport.get_pipe_transport(0), asyncio.WriteTransport):
-        pipe.write(stdin)
-        pipe.close()
+    with _open_input(stdin) as input_fd:
+        transport, _ = await asyncio.get_running_loop().subprocess_exec(
+            lambda: output,
+            *argv,
+            stdin=input_fd,
+            stdout=subprocess.PIPE if max_stdout else subprocess.DEVNULL,
+            stderr=subprocess.PIPE if max_stderr else subprocess.DEVNULL,
+            env=env,
+            start_new_session=kill != "process",
+            preexec_fn=preexec_fn,
+        )
     cancelled = True
     try:
         await _wait_for_event(output.finished, timeout_s)
@@ -117,6 +115,25 @@ async def run_process(
     if output.overflowed:
         returncode = -signal.SIGKILL
     return ProcessResult(returncode, bytes(output.stdout), bytes(output.stderr))
+
+
+@contextlib.contextmanager
+def _open_input(data: bytes) -> Iterator[int]:
+    """Yield a standard input for a child that already holds all of `data`.
+
+    A pipe would stay empty if this process ended before writing to it, and a fence agent's default action is "reboot".
+    """
+    if not data:
+        yield subprocess.DEVNULL
+        return
+    fd = os.memfd_create("hbcore-input")
+    try:
+        with open(fd, "wb", closefd=False) as file:
+            file.write(data)
+        os.lseek(fd, 0, os.SEEK_SET)
+        yield fd
+    finally:
+        os.close(fd)
 
 
 async def _wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None:

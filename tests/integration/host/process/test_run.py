@@ -6,6 +6,8 @@ import asyncio
 import os
 import select
 import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -17,6 +19,19 @@ async def test_returns_exit_code_output_and_end_of_errors() -> None:
     script = "cat; echo abcdef >&2; exit 3"
     result = await run_process(["sh", "-c", script], 60, stdin=b"x" * 200_000, max_stdout=200_000, max_stderr=4)
     assert result == ProcessResult(3, b"x" * 200_000, b"def\n")
+
+
+def test_program_gets_its_input_although_the_caller_dies(tmp_path: Path) -> None:
+    caller = """
+import asyncio, os, signal
+from hbcore.host.process.run import run_process
+def kill_caller():
+    os.kill(os.getppid(), signal.SIGKILL)
+asyncio.run(run_process(["sh", "-c", "cat >fifo"], 60, stdin=b"action=status", preexec_fn=kill_caller))
+"""
+    os.mkfifo(tmp_path / "fifo")
+    assert subprocess.run([sys.executable, "-c", caller], cwd=tmp_path, check=False).returncode == -signal.SIGKILL
+    assert (tmp_path / "fifo").read_bytes() == b"action=status"
 
 
 async def test_timeout_has_no_exit_code() -> None:
