@@ -41,6 +41,7 @@ CRASH_EFFECTS = frozenset({"persist-state", "write-record", "run-operation", "pu
 FAULTS = ("kill-daemon", "kill-pulse", "crash-point", "reload", "partition", "unplug", "power", "blackout", "shutdown")
 SETTLE_TIMEOUT_S = 40
 REJOIN_S = 15
+EDIT_ATTEMPTS = 6
 CLEANUP_DELAY_S = 20  # the stops work again by then, and fencing has had its turn
 
 
@@ -84,8 +85,7 @@ class EditScenario:
         """Make an edit by command or by hand on one server, by hand on all nodes, or another one on each server."""
         rng = self.rng
         if self.world.swarm.enables("commands-only", 0.4):
-            console = rng.choice([server for server in self.servers if server.machine.engine] or self.servers)
-            self.apply(console, self._draw_files(console))
+            self._edit_by_command()
             return
         if rng.chance(0.15):
             for server in self.servers:
@@ -104,6 +104,15 @@ class EditScenario:
             self.apply_locally(node)
         elif rng.chance(0.6):
             self.world.schedule(rng.duration_ns(0, 500), partial(self._apply_edited_files, node))
+
+    def _edit_by_command(self) -> None:
+        """Make an edit by command. After a refusal, repair the faults and try again, so that the run tests an edit."""
+        for _ in range(EDIT_ATTEMPTS):
+            console = self.rng.choice([server for server in self.servers if server.machine.engine] or self.servers)
+            if self.apply(console, self._draw_files(console)) or has_different_software(self.world.swarm):
+                return
+            self.repair()
+            self.world.run(1)
 
     def _draw_files(self, node: SimConfigFollower) -> SimFiles:
         if len(node.history) > 1 and self.rng.chance(0.6 if self.world.swarm.enables("undo", 0.25) else 0.15):
