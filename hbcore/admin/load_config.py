@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
+from hbcore.admin.check import members
 from hbcore.api.errors import ControlError
 from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
@@ -15,10 +16,11 @@ from hbcore.paths import get_config_dir
 
 
 def read_committed_files(directory: Path) -> FileContents:
-    """Return the committed shared files; none if hbcored does not use the directory or its history is unreadable."""
+    """Return the committed files; none if hbcored does not use the directory or its history is unreadable."""
+    store = VersionStore(directory)
     with contextlib.suppress(OSError):
-        if directory.resolve() == get_config_dir().resolve() and (head := VersionStore(directory).read_head()):
-            return select_shared(head.files)
+        if directory.resolve() == get_config_dir().resolve() and (head := store.read_head()):
+            return members.select_committed(store, head)
     return {}
 
 

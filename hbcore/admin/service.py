@@ -13,6 +13,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from hbcore.config.load import list_nodes
+from hbcore.admin.check import members
 from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
@@ -53,11 +55,14 @@ def require_pid() -> int:
 
 def list_config_errors(config_dir: Path, *, as_edited: bool = False) -> list[str]:
     """Return the errors that would keep hbcored from starting, or those of the edited files, each with its location."""
-    head = None if as_edited else VersionStore(config_dir).read_head()
-    committed = None if head is None else select_shared(head.files)
+    store = VersionStore(config_dir)
+    head = None if as_edited else store.read_head()
+    committed = {} if head is None else members.select_committed(store, head)
     problems = run_preflight(config_dir, get_local_node_name(), committed=committed).problems
     lines = format_problems([problem for problem in problems if has_errors([problem])], f"{config_dir}/")
-    if lines and head is not None and VersionStore(config_dir).has_edits():
+    if lines and "ha.cf" in committed:
+        lines.append(format_message("hbcored-members-edited", members=", ".join(list_nodes(committed["ha.cf"]))))
+    elif lines and head is not None and store.has_edits():
         lines.append(format_message("hbcored-committed-invalid", version=head.number, path=config_dir))
     return lines
 

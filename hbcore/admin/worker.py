@@ -14,8 +14,9 @@ from typing import Any
 
 import msgspec
 
+from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, version_sync
-from hbcore.admin.change.staging import validate_files
+from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (
@@ -24,6 +25,7 @@ from hbcore.api.schema.replication import (
     ConfigVersionsParams,
     InstallConfigParams,
     ValidateConfigParams,
+    ValidateConfigResult,
 )
 from hbcore.daemon.api.config_worker import SyncRequest
 from hbcore.host.storage import config_versions
@@ -71,14 +73,8 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             if for_witness:
                 return version_sync.export_to_witness(stored)
             return version_sync.version_to_api(stored, with_files=True)
-        case ValidateConfigParams(files=files):
-            running_digest = os.environ.get("HBCORE_RUNNING", "")
-            return validate_files(
-                config_dir,
-                {name: files.get(name) for name in (*SHARED_FILES, *filter(is_shared_secret, files))}
-                | _edit_ha_cf(store, params),
-                running_digest,
-            )
+        case ValidateConfigParams():
+            return _validate(store, params)
         case InstallConfigParams(version=version, ha_cf_base=ha_cf_base):
             return version_sync.accept_version(store, version, ha_cf_base)
         case ConfigVersionsParams(for_witness=True):
@@ -89,6 +85,21 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
 
 def _list_versions(store: VersionStore) -> list[config_versions.StoredVersion]:
     return store.list_versions() or [store.read_committed()]
+
+
+def _validate(store: VersionStore, change: ValidateConfigParams) -> ValidateConfigResult:
+    """Validate another node's change. It must not commit an edit of the members or their roles here."""
+    files = {name: change.files.get(name) for name in (*SHARED_FILES, *filter(is_shared_secret, change.files))}
+    files |= _edit_ha_cf(store, change)
+    result = validate_files(store.config_dir, files, os.environ.get("HBCORE_RUNNING", ""))
+    problem = None
+    if change.nodes is None:
+        problem = members.check_files(store, store.read_files() | files)
+    elif accepted := store.read_accepted_ha_cf():
+        problem = members.check_node_list(ha_cf_change.edit_nodes(accepted, change.nodes), files["ha.cf"])
+    if problem is None:
+        return result
+    return msgspec.structs.replace(result, findings=[problem_to_api(problem), *result.findings])
 
 
 def _edit_ha_cf(store: VersionStore, change: ValidateConfigParams) -> dict[str, bytes | None]:

@@ -20,9 +20,10 @@ from typing import NoReturn
 
 from msgspec.structs import replace
 
+from hbcore.admin.check import members
 from hbcore import __version__, set_process_name
 from hbcore.admin.check.preflight import format_problems, run_preflight
-from hbcore.config.load import load_config, parse_draft
+from hbcore.config.load import list_nodes, load_config, parse_draft
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
@@ -120,9 +121,12 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
-    committed = select_shared(version.files) if version is not None and version.is_stored else None
+    committed = members.select_committed(store, version) if version is not None and version.is_stored else None
     checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)
-    if version is not None and _has_edits(store):
+    if committed is not None and "ha.cf" in committed:
+        nodes = ", ".join(list_nodes(committed["ha.cf"]))
+        print(format_message("hbcored-members-edited", members=nodes), file=sys.stderr)
+    elif version is not None and _has_edits(store):
         code = "hbcored-edits-pending" if checked.config else "hbcored-committed-invalid"
         print(format_message(code, version=version.number, path=options.config), file=sys.stderr)
         edit_errors = [p for p in load_config(options.config, node).problems if p.severity is Severity.ERROR]
@@ -141,6 +145,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
     version = version or store.read_committed()  # raises the error that the checks have not reported
     with contextlib.suppress(OSError):  # a read-only directory has no history
         store.initialize(version, time.time())
+        _accept_edited_ha_cf(store, version)
     return PulseSettings(
         node,
         replace(checked.config, version=version.ref),
@@ -163,6 +168,14 @@ def _read_committed(store: VersionStore) -> StoredVersion | None:
         return store.read_committed()
     except OSError:
         return None
+
+
+def _accept_edited_ha_cf(store: VersionStore, version: StoredVersion) -> None:
+    """Keep the edits that are being loaded, so that a later edit of the node list does not revert them."""
+    accepted = store.read_accepted_ha_cf()
+    loaded = store.read_ha_cf()
+    if accepted not in (None, loaded) and list_nodes(loaded) == list_nodes(accepted):
+        store.accept_ha_cf(loaded, version)
 
 
 def _has_edits(store: VersionStore) -> bool:

@@ -1,7 +1,7 @@
 """Keep this node on the newest committed configuration (docs/decisions/0047).
 
-The follower watches the version store and the peers' heartbeats, and needs no client. A helper process does all parsing
-and writing (`hbcore.admin.change.version_sync`), and runs only when something has changed.
+The follower watches the version store and the peers' heartbeats, and needs no client. A helper process parses and
+writes versions (`hbcore.admin.change.version_sync`), and runs only when something has changed.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from hbcore.config.load import list_nodes
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.base import Message
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
@@ -104,6 +105,7 @@ class ConfigFollower:
         self._wakeup = asyncio.Event()
         self._signature: object = None
         self._head: StoredVersion | None = None
+        self._has_members = False  # the store has an accepted ha.cf
         self._edited: EditedFiles | None = None
         self._inspection = _Attempt(math.inf)
         self._attempts: dict[SyncStep, _Attempt] = {}
@@ -147,6 +149,7 @@ class ConfigFollower:
             self._status.progress.update(self._state, clock.now_ns())
             self._report_proposal()
             self._log_if_applied()
+            await self._commit_members()
             await self._take_due_step()
             self._report_failures()
             delays_s = (attempt.due_s - time.monotonic() for attempt in self._attempts.values())
@@ -168,8 +171,10 @@ class ConfigFollower:
         self._head = snapshot.committed if snapshot.committed.is_stored else None
         if self._head is None:  # the directory is read-only, so only a reload loads the files
             return
+        self._has_members = snapshot.accepted_ha_cf is not None
         if not snapshot.has_ha_cf_edits:
             self._status.ha_cf_error = None
+            self._status.members_error = None
         is_edited = snapshot.has_edits or snapshot.has_ha_cf_edits
         if snapshot.is_interrupted or is_edited or self._head.ref != self._state.config.version:
             self._inspection = _Attempt(0.0)
@@ -178,6 +183,21 @@ class ConfigFollower:
                     attempt.due_s = 0.0
         else:
             await self._set_edited(None)
+
+    async def _commit_members(self) -> None:
+        """Commit the running node list once a peer has the same shared files, and thus agrees on the roles."""
+        head = self._head
+        if self._has_members or head is None or head.ref != self._state.config.version:
+            return
+        local, *peers = list_node_versions(self._state, clock.now_ns())
+        if not any(peer.version.digest == local.version.digest for peer in peers):
+            return
+        with contextlib.suppress(OSError):  # the next poll tries again
+            on_disk = await asyncio.to_thread(self._store.read_ha_cf)
+            for ha_cf in (on_disk, head.files["ha.cf"]):  # the file may have been edited since the start
+                if list_nodes(ha_cf) == sorted(self._state.config.nodes):
+                    await asyncio.to_thread(self._store.accept_ha_cf, ha_cf, head)
+                    return
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
         request = SyncRequest(self._state.config.version, step, load=self._must_load)
@@ -189,6 +209,7 @@ class ConfigFollower:
         if result.failure is not None:
             return
         self._status.ha_cf_error = result.ha_cf_error
+        self._status.members_error = result.members_error
         self._wakeup.set()
         if result.configs and not await self._load(result.configs):
             self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)

@@ -192,6 +192,7 @@ class ConfigState(Struct):
         failure: Why this node cannot commit or load a version.
         edit_error: The first error in this node's edited files.
         ha_cf_error: See `SyncResult.ha_cf_error`.
+        members_error: See `SyncResult.members_error`.
     """
 
     progress: ProgressTracker = field(default_factory=ProgressTracker)
@@ -200,6 +201,7 @@ class ConfigState(Struct):
     failure: Message | None = None
     edit_error: Message | None = None
     ha_cf_error: Message | None = None
+    members_error: Message | None = None
 
 
 def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, alarm: RaiseAlarm) -> None:
@@ -216,6 +218,8 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("alarm-config-unloaded", local.node, node=local.node, version=str(config.committed))
     if config.ha_cf_error is not None:
         alarm("alarm-ha-cf-invalid", local.node, node=local.node, error=config.ha_cf_error.coded)
+    if config.members_error is not None:
+        alarm("alarm-members-edited", local.node, node=local.node, error=config.members_error.coded)
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
     missing = (group.superseded_by for group in state.groups.values() if group.superseded_by > config.committed)

@@ -19,10 +19,11 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from hbcore.admin.check import members
 from hbcore.admin import service
 from hbcore.admin.change import checked_addresses, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
-from hbcore.admin.change.staging import validate_files
+from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api, version_to_api
 from hbcore.admin.check.preflight import get_local_node_name
@@ -32,7 +33,7 @@ from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.replication import ConfigFinding, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
-from hbcore.config.load import parse_draft
+from hbcore.config.load import list_nodes, parse_draft
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
 from hbcore.engine.policy.constraints import sort_primaries_first
@@ -467,7 +468,7 @@ def prepare(
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
             (`Rollout.require_quorum`). Also raised if the running nodes cannot switch to the new settings
             (`Transition.require_safe`), if one would lose access to its disks, or if the change takes a virtual IP
-            away from a health check and is not forced.
+            away from a health check and is not forced. See also `_require_same_members`.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -479,6 +480,8 @@ def prepare(
             raise _make_conflict_error(head)
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
+    if has_changes and node_change is None and is_host_config(config_dir):
+        _require_same_members(store, after, is_forced=local_only and policy is EditPolicy.FORCE)
     if has_changes and policy is not EditPolicy.FORCE and (error := checked_addresses.find_error(store, before, after)):
         raise ControlError.from_message(error)
     if rollout is None:
@@ -488,9 +491,7 @@ def prepare(
         rollout.witnesses = new_config.witnesses
         if policy is not EditPolicy.REFUSE and before["ha.cf"] == after["ha.cf"]:
             rollout.detach_unreachable(compute_wire_digest(after))
-        old_config = parse_draft(before)
-        _require_no_lockout(rollout, old_config, new_config)
-        _require_no_lost_witness(rollout, old_config, new_config)
+        _require_no_lockout(rollout, parse_draft(before), new_config)
         validations = _validate_on_all_nodes(config_dir, rollout, after, node_change, ha_cf)
     if has_changes and (latest := store.read_committed()).number > head.number:
         raise _make_conflict_error(latest)
@@ -572,8 +573,9 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     node = get_local_node_name()
     is_witness = node in parse_draft(draft.after).witnesses
     is_local_edit = draft.rollout is None and compute_wire_digest(draft.after) != head.ref.digest
+    forces_nodes = draft.node_change is None and list_nodes(draft.before["ha.cf"]) != list_nodes(draft.after["ha.cf"])
     # If the committed version no longer fits its ha.cf, a witness cannot start, and so cannot fetch a newer one.
-    if is_witness and is_local_edit and not service.list_config_errors(draft.store.config_dir):
+    if is_witness and is_local_edit and not forces_nodes and not service.list_config_errors(draft.store.config_dir):
         raise ControlError("change-on-witness", node=node)
     daemon = draft.rollout or find_daemon(draft.store.config_dir)
     refs = [entry.config_version for entry in daemon.status.nodes] if daemon else []
@@ -605,11 +607,11 @@ def _require_no_lost_stop(draft: Changeset) -> None:
             raise ControlError("change-would-start", group=old_name, name=name)
 
 
-def _require_no_lost_witness(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:
-    """Refuse to turn a lost server into a witness. It may still run groups, so the others would wait for it."""
-    for node in rollout.down_nodes:
-        if node in old_config.resource_nodes and node in new_config.witnesses and node not in rollout.confirmed_down:
-            raise ControlError("node-remove-unfenced", node=node)
+def _require_same_members(store: VersionStore, after: FileContents, *, is_forced: bool) -> None:
+    """Refuse other members or roles. The node list can be forced on a stopped node, for example to rename the nodes."""
+    if not is_forced or service.find_pid():
+        refuse_if(members.check_node_list(store.read_accepted_ha_cf(), after["ha.cf"]))
+    refuse_if(members.check_roles(store, after))
 
 
 def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

@@ -80,6 +80,14 @@ def edit_local_file(
     return {"ha.cf": edit_file(versions, node, store.read_files()["ha.cf"], nodes, change)}
 
 
+def edit_nodes(data: bytes | None, nodes: NodeChange | None) -> bytes | None:
+    """Return the contents of ha.cf after a change of the node list, if there is one."""
+    if nodes is None:
+        return data
+    edit = node_edit.NodeEdit(nodes.add, nodes.remove, tuple(nodes.ucast), tuple(nodes.removed_addresses))
+    return encode_text(node_edit.edit_ha_cf(decode_file({"ha.cf": data}), edit))
+
+
 def edit_file(
     versions: Sequence[StoredVersion],
     node: str,
@@ -88,10 +96,7 @@ def edit_file(
     change: HaCfChange | None,
 ) -> bytes | None:
     """Like `edit_local_file`, for the contents `data` and the history `versions`."""
-    text = decode_file({"ha.cf": data})
-    if nodes is not None:
-        edit = node_edit.NodeEdit(nodes.add, nodes.remove, tuple(nodes.ucast), tuple(nodes.removed_addresses))
-        text = node_edit.edit_ha_cf(text, edit)
+    text = decode_file({"ha.cf": edit_nodes(data, nodes)})
     if change is not None:
         text = apply_change(versions, node, text, change)
     return encode_text(text) or data

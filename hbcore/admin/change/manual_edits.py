@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from itertools import pairwise
 
+from hbcore.admin.check import members
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.dispatch import AdminContext
@@ -24,11 +25,12 @@ def find_baseline(context: AdminContext, current: FileContents) -> FileContents:
     and ping nodes from the local daemon. Edits of other directives, such as log files, are not detected and stay on
     this node.
     """
-    files: FileContents = context.store.read_committed().files
+    committed = context.store.read_committed()
+    files: FileContents = committed.files
     shared = select_shared(files)
     rollout = None if context.local_only else Rollout.from_config_dir(context.config_dir)
     if rollout is None:
-        return {**current, **shared}
+        return {**current, **members.select_committed(context.store, committed)}
     text = _restore_loaded(current, rollout.status.local_settings or LocalSettings())
     if set(rollout.peers) - set(parse_draft(files).witnesses):
         files = current  # without a tunnel, every node keeps its own ha.cf

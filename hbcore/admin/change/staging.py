@@ -19,6 +19,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
@@ -112,10 +113,12 @@ def validate_files(
             edited since; "" skips this comparison.
     """
     node = os.environ.get("HBCORE_NODE")
-    snapshot = VersionStore(config_dir).read_snapshot()  # a concurrent commit must not look like a manual edit
+    store = VersionStore(config_dir)
+    snapshot = store.read_snapshot()  # a concurrent commit must not look like a manual edit
     committed = snapshot.committed
     on_disk = snapshot.files
-    current = run_preflight(config_dir, node, committed=select_shared(committed.files) if committed.is_stored else None)
+    in_effect = members.select_committed(store, committed) if committed.is_stored else None
+    current = run_preflight(config_dir, node, committed=in_effect)
     known_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
     if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited
         known_problems -= {(p.code, p.args) for p in current.problems if p.location.file.endswith(LDIRECTORD_CF)}
@@ -214,6 +217,12 @@ def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Pro
     return replace(
         problem, args=tuple((name, value.replace(str(staging_dir), str(config_dir))) for name, value in problem.args)
     )
+
+
+def refuse_if(problem: Problem | None) -> None:
+    """Raise the problem, if there is one, as a ControlError."""
+    if problem is not None:
+        raise ControlError(problem.code, **dict(problem.args))
 
 
 def problem_to_api(problem: Problem) -> ConfigFinding:

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from hbcore.admin.check import members
 from hbcore.admin.change import checked_addresses, ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check.preflight import get_local_node_name
@@ -21,7 +22,7 @@ from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, NodeChange
-from hbcore.config.load import load_config, parse_draft
+from hbcore.config.load import list_nodes, load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.host.storage import loaded_files
@@ -36,9 +37,16 @@ from hbcore.host.storage.config_versions import (
     pack_versions,
     select_shared,
 )
-from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
 from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
 from hbcore.tunnel.protocol import node_socket_path
+
+
+class _HaCfBase(msgspec.Struct, frozen=True):
+    """The ha.cf to which a commit applies its edits, and the `expected` argument of `VersionStore.commit`."""
+
+    data: bytes | None
+    expected: FileContents
 
 
 def version_to_api(version: StoredVersion, *, with_files: bool = False) -> ConfigVersionInfo:
@@ -107,7 +115,8 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, ha_cf_base: 
             return InstallConfigResult()
         if ha_cf_base not in ("", ha_cf_change.compute_digest(ha_cf)):
             raise ConcurrentChangeError("ha.cf")
-        _commit_received(store, _replay(store, [version], ha_cf), version.files, ha_cf)
+        base = _choose_ha_cf(store, ha_cf, [version])
+        _commit_received(store, _replay(store, [version], base.data), version.files, base)
     except ConcurrentChangeError:
         if store.has_version(version.number, version.id):  # the daemon has fetched it meanwhile
             return InstallConfigResult()
@@ -117,6 +126,23 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, ha_cf_base: 
     except OSError as error:
         return InstallConfigResult(refusal=describe_write_error(error))
     return InstallConfigResult()
+
+
+def _choose_ha_cf(store: VersionStore, on_disk: bytes | None, versions: Sequence[ConfigVersionInfo] = ()) -> _HaCfBase:
+    """Return the file on disk if it will list the members after `versions`.
+
+    Otherwise its node list was edited by hand. The file is then left alone, and the accepted one takes its place.
+    """
+
+    def list_final_nodes(data: bytes | None) -> list[str]:
+        for version in versions:
+            data = ha_cf_change.edit_nodes(data, version.nodes)
+        return list_nodes(data)
+
+    accepted = store.read_accepted_ha_cf()
+    if accepted in (None, on_disk) or list_final_nodes(on_disk) == list_final_nodes(accepted):
+        return _HaCfBase(on_disk, {"ha.cf": on_disk})
+    return _HaCfBase(accepted, {})
 
 
 def _replay(store: VersionStore, versions: Sequence[ConfigVersionInfo], ha_cf: bytes | None) -> list[StoredVersion]:
@@ -134,10 +160,10 @@ def _replay(store: VersionStore, versions: Sequence[ConfigVersionInfo], ha_cf: b
 
 
 def _commit_received(
-    store: VersionStore, versions: Sequence[StoredVersion], secrets: FileContents, old_ha_cf: bytes | None
+    store: VersionStore, versions: Sequence[StoredVersion], secrets: FileContents, ha_cf: _HaCfBase
 ) -> None:
     shared_secrets.install(store.config_dir, {**secrets, **versions[-1].files}, get_local_node_name())
-    store.commit(versions, {"ha.cf": old_ha_cf})
+    store.commit(versions, ha_cf.expected, old_ha_cf=ha_cf.data)
 
 
 def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> SyncResult:
@@ -159,6 +185,7 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
             configs=configs,
             edited=_inspect_edits(store, head, snapshot.files, runtime_dir),
             ha_cf_error=_find_ha_cf_error(store, head) if snapshot.has_ha_cf_edits else None,
+            members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
         )
     except ConcurrentChangeError as name:
         return SyncResult(failure=make_message("review-changed", name=name))
@@ -199,6 +226,8 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
 def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) -> None:
     """Commit a version whose contents are those of the committed version or of the edited files."""
     files = store.read_files()
+    ha_cf = _choose_ha_cf(store, files["ha.cf"])
+    files["ha.cf"] = ha_cf.data
     if step.version.digest == head.ref.digest:
         files |= select_shared(head.files)
     elif step.version.digest == compute_wire_digest(files):
@@ -208,20 +237,21 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     version = head.derive(files, time.time(), step.version.number, step.parents)
     if step.action is SyncAction.ADOPT:
         version = replace(version, replay_after=head.replay_after or head.number)
-    store.commit([version], {"ha.cf": files["ha.cf"]})
+    store.commit([version], ha_cf.expected, old_ha_cf=ha_cf.data)
 
 
 def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: str) -> None:
     """Commit the versions that a peer has and this node lacks, if the newest is valid on this node."""
-    ha_cf = store.read_files()["ha.cf"]
+    on_disk = store.read_ha_cf()
     base = (store.read_version(head.replay_after) if head.replay_after else None) or head
     fetched = asyncio.run(_download(runtime_dir, node, head, base))
     if not fetched:
         return
     if store.read_committed().id != head.id:
         raise ConcurrentChangeError(store.config_dir)
-    *earlier, newest = _replay(store, fetched, ha_cf)
-    if newest.files != {**head.files, "ha.cf": ha_cf}:
+    ha_cf = _choose_ha_cf(store, on_disk, fetched)
+    *earlier, newest = _replay(store, fetched, ha_cf.data)
+    if newest.files != {**head.files, "ha.cf": ha_cf.data}:
         _require_valid(validate_files(store.config_dir, {**fetched[-1].files, **newest.files}).findings)
     ancestors = [version for version in merge_lineages(newest.lineage, head.lineage) if version != newest.ref]
     newest = replace(newest, ancestors=pack_versions(ancestors))
@@ -264,6 +294,10 @@ def _find_error(findings: Iterable[ConfigFinding]) -> Message | None:
     return None if error is None else make_message("problem-at", location=error.location, text=error.coded)
 
 
+def _describe_problem(problem: Problem | None) -> Message | None:
+    return None if problem is None else _find_error([problem_to_api(problem)])
+
+
 def _require_valid(findings: Iterable[ConfigFinding]) -> None:
     if (error := _find_error(findings)) is not None:
         raise ControlError.from_message(error)
@@ -274,7 +308,7 @@ def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> li
     skipped = store.list_versions() if head.number > running + 1 else []
     configs = []
     for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
-        loaded = load_config(store.config_dir, get_local_node_name(), select_shared(version.files))
+        loaded = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, version))
         if loaded.config is not None:
             configs.append(replace(loaded.config, version=version.ref))
         elif version is head:
@@ -284,7 +318,7 @@ def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> li
 
 def _find_ha_cf_error(store: VersionStore, head: StoredVersion) -> Message | None:
     """Load ha.cf with the committed files, as a start does. A conflict may be reported in either file."""
-    problems = load_config(store.config_dir, get_local_node_name(), select_shared(head.files)).problems
+    problems = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, head)).problems
     return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in head.files)
 
 
@@ -297,7 +331,8 @@ def _inspect_edits(
     draft = parse_draft(files)
     committed = {**files, **select_shared(head.files)}
     edited_groups = list_edited_groups(parse_draft(committed).groups, draft.groups)
-    error = _find_error(validate_files(store.config_dir, files).findings)
+    error = _describe_problem(members.check_files(store, files))
+    error = error or _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
         draft=draft,

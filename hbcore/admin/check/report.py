@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 
+from hbcore.host.storage.config_versions import VersionStore
+from hbcore.admin.check import members
 from hbcore.admin.check import drbd
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, location_sort_key, run_preflight
@@ -35,6 +38,10 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     is_local = node in ("", os.uname().nodename.lower())  # another node's interfaces cannot be checked on this host
     checked = run_preflight(config_dir, node or (get_local_node_name() if in_use else None), check_host=is_local)
     problems = list(checked.problems)
+    store = VersionStore(config_dir)
+    with contextlib.suppress(OSError):  # an unreadable file is among the problems already
+        if in_use and (problem := members.check_files(store, store.read_files())):
+            problems.append(problem)
     if is_local and checked.draft is not None:
         problems += validate_ocf_resources(checked.draft, config_dir)
         problems += drbd.find_problems(checked.draft, config_dir, node or get_local_node_name())

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, manual_edits
 from hbcore.admin.change.changeset import EditPolicy
 from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change, plan_cib_undo
@@ -312,11 +313,11 @@ def plan_edit(request: EditFiles, context: AdminContext) -> ChangePlan:
 def plan_discard(request: DiscardEdits, context: AdminContext) -> ChangePlan:
     current = context.read_files()
     committed = context.store.read_committed()
-    diffs = _diff_files(current, current | select_shared(committed.files), "", "")
+    diffs = _diff_files(current, current | members.select_committed(context.store, committed), "", "")
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         try:
-            context.store.discard_edits(current)
+            context.store.discard_edits(current, with_ha_cf="ha.cf" in diffs)
         except ConcurrentChangeError as name:
             raise ControlError("review-changed", name=name) from None
         copies = ", ".join(name + DISCARDED_SUFFIX for name in diffs)

@@ -8,6 +8,8 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from hbcore.admin.change.staging import refuse_if
+from hbcore.admin.check import members
 from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
@@ -223,6 +225,7 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
     service.require_pid()
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
+        refuse_if(members.check_files(context.store, context.read_files()))
         has_edits = context.store.has_edits()
         if has_edits and (errors := service.list_config_errors(context.config_dir, as_edited=True)):
             raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))

@@ -14,6 +14,8 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin.change.staging import refuse_if
+from hbcore.admin.check import members
 from hbcore.admin import local_daemon
 from hbcore.admin.change import changeset, unfenced_disks
 from hbcore.admin.change.file_change import build_preview
@@ -135,10 +137,17 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
     cluster = None if context.local_only else Rollout.from_config_dir(context.config_dir)
     if cluster is None and not context.local_only:
         raise ControlError("node-no-daemon")
+    if cluster is None:
+        refuse_if(members.check_node_list(context.store.read_accepted_ha_cf(), current["ha.cf"]))
+    daemon = cluster or changeset.find_daemon(context.config_dir)
+    running = daemon.status.nodes if daemon else []
     revert = _plan_revert(current, cluster)
-    before = _apply_edit(current, revert, witness=False)
+    before = _apply_edit(current, revert, witness=any(node.witness for node in running if node.name == revert.add))
     edit = _build_edit(request, before)
     after = _apply_edit(before, edit, witness=isinstance(request, AddNode) and request.witness and bool(edit.add))
+    for node in running:  # a removal that was never loaded has not proved that the node is stopped
+        if node.name == edit.add and node.witness != (node.name in parse_draft(after).witnesses):
+            raise ControlError("node-other-role", node=node.name)
     if cluster is not None and edit != NodeEdit():
         # A version carries one edit of the node list, so the peers could not also revert the pending one.
         if revert != NodeEdit() and set(_list_nodes(after)) != set(_list_nodes(current)):

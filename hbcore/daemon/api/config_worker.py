@@ -68,13 +68,15 @@ class EditedFiles(msgspec.Struct, frozen=True):
 class SyncResult(msgspec.Struct, frozen=True):
     """The reply to a `SyncRequest`. `configs` end with the committed version, after any that the daemon has skipped.
 
-    `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting.
+    `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting. `members_error` is
+    set if hbcored ignores that file because of its node list.
     """
 
     configs: list[ClusterConfig] = []
     edited: EditedFiles | None = None
     failure: Message | None = None
     ha_cf_error: Message | None = None
+    members_error: Message | None = None
 
 
 class ConfigWorkerClient:

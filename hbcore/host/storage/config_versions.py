@@ -4,6 +4,8 @@ The directory `.versions` next to the configuration holds one file per version, 
 interrupted change is completed by `VersionStore.complete_pending` or by the next change. A file that was edited in the
 meantime is never overwritten. authkeys and secret files are not part of any version. A secret file that hbctl has
 created is kept for as long as a version refers to it.
+
+Once the node has met a peer, the directory also holds the accepted ha.cf, which has the committed node list.
 """
 
 from __future__ import annotations
@@ -38,6 +40,7 @@ DISCARDED_SUFFIX = ".discarded"  # for the copy of an edited file that an operat
 FORMAT = 2
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
+_ACCEPTED_FILE = "accepted"
 _PACKED_VERSION = struct.Struct(">II")
 _GENERATED_SECRET = re.compile(rb"secrets/[\w.-]+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
 
@@ -134,11 +137,13 @@ class StoreSnapshot(msgspec.Struct, frozen=True):
         committed: See `VersionStore.read_committed`.
         files: See `VersionStore.read_files`.
         is_interrupted: A commit has yet to be completed.
+        accepted_ha_cf: See `VersionStore.read_accepted_ha_cf`.
     """
 
     committed: StoredVersion
     files: dict[str, bytes | None]
     is_interrupted: bool = False
+    accepted_ha_cf: bytes | None = None
 
     @property
     def has_edits(self) -> bool:
@@ -147,7 +152,9 @@ class StoreSnapshot(msgspec.Struct, frozen=True):
 
     @property
     def has_ha_cf_edits(self) -> bool:
-        """True if ha.cf has changed since the last commit."""
+        """True if ha.cf has changed since the last commit, or since it was accepted."""
+        if self.accepted_ha_cf not in (None, self.files["ha.cf"]):
+            return True
         return self.files["ha.cf"] != self.committed.files.get("ha.cf")
 
 
@@ -196,6 +203,30 @@ class VersionStore:
             OSError: A file cannot be read or exceeds its size limit.
         """
         return {name: _read_file(self.config_dir / name) for name in VERSIONED_FILES}
+
+    def read_ha_cf(self) -> bytes | None:
+        """Like `read_files`, for ha.cf alone."""
+        return _read_file(self.config_dir / "ha.cf")
+
+    def read_accepted_ha_cf(self) -> bytes | None:
+        """Return the ha.cf that was last committed or loaded, whose nodes are the members (docs/decisions/0022).
+
+        The result is None until this node has met a peer, and if the record is unreadable.
+        """
+        try:
+            return atomic_file.read(self._versions_dir / _ACCEPTED_FILE, FORMAT, bytes)
+        except atomic_file.StateFileError:
+            return None
+
+    def accept_ha_cf(self, data: bytes | None, head: StoredVersion) -> None:
+        """Store the accepted ha.cf, unless a commit has followed `head`. Raises OSError."""
+        with self._lock():
+            if not self.has_pending and self.read_head() == head:
+                atomic_file.write(self._versions_dir / _ACCEPTED_FILE, FORMAT, data)
+
+    def _update_accepted_ha_cf(self, data: bytes | None) -> None:
+        if self.read_accepted_ha_cf() not in (None, data):
+            atomic_file.write(self._versions_dir / _ACCEPTED_FILE, FORMAT, data)
 
     def read_signature(self) -> list[object]:
         """Return a value that changes when a version is committed or ha.cf or a shared file is edited."""
@@ -254,7 +285,7 @@ class VersionStore:
             committed = self.read_committed()
             return StoreSnapshot(committed, committed.files)
         with self._lock():
-            return StoreSnapshot(self.read_committed(), self.read_files(), self.has_pending)
+            return StoreSnapshot(self.read_committed(), self.read_files(), self.has_pending, self.read_accepted_ha_cf())
 
     def has_version(self, number: int, id: str) -> bool:
         """True if this version is stored. A commit in progress is completed first."""
@@ -287,6 +318,7 @@ class VersionStore:
         if self._versions_dir.exists():
             with self._lock():
                 self._apply_pending()
+                (self._versions_dir / _ACCEPTED_FILE).unlink(missing_ok=True)
                 self._set_aside()
 
     def _set_aside(self) -> None:
@@ -298,9 +330,11 @@ class VersionStore:
     ) -> None:
         """Make the last of `versions` the committed one, and write its files, except those edited by hand.
 
+        Its ha.cf replaces the accepted one, so the caller must have checked its node list.
+
         Args:
             versions: The new version, preceded by any ancestors that the history lacks.
-            expected: The current contents of the files to replace even if they were edited. It must include ha.cf.
+            expected: The current contents of the files to replace even if they were edited.
             old_ha_cf: What an undo restores, if manual edits of ha.cf are part of the change.
 
         Raises:
@@ -319,7 +353,7 @@ class VersionStore:
             for name, data in expected.items():
                 if files[name] != data and not (is_repeated and files[name] == head.files[name]):
                     raise ConcurrentChangeError(name)
-            if is_repeated and new.command and expected.keys() == {"ha.cf"}:
+            if is_repeated and new.command and expected.keys() <= {"ha.cf"}:
                 return  # the command's own copy of ha.cf is the better one
             self._initialize(head, new.at)
             for name in expected.keys() & SHARED_FILES:
@@ -331,17 +365,19 @@ class VersionStore:
             pending = _PendingCommit(list(versions), head.files | {name: files[name] for name in expected})
             while len(msgspec.json.encode(pending)) > atomic_file.MAX_BYTES // 2 and len(pending.versions) > 1:
                 del pending.versions[0]
+            accepted = self.read_accepted_ha_cf()
             atomic_file.write(self._versions_dir / _PENDING_FILE, FORMAT, pending)
             try:
                 self._write_head(pending)
             except OSError:
+                self._update_accepted_ha_cf(accepted)
                 self._roll_back(files)
                 raise
             self._finish_commit(pending)
             self._expire_versions()
 
-    def discard_edits(self, expected: FileContents) -> None:
-        """Restore the committed shared files, and keep a copy of each edited one.
+    def discard_edits(self, expected: FileContents, *, with_ha_cf: bool = False) -> None:
+        """Restore the committed shared files and, if requested, the accepted ha.cf. Keep a copy of each edited file.
 
         Raises:
             ConcurrentChangeError: The files are not as `expected`.
@@ -351,7 +387,10 @@ class VersionStore:
             self._apply_pending()
             if self.read_files() != expected:
                 raise ConcurrentChangeError(self.config_dir)
-            for name, data in select_shared(self.read_committed().files).items():
+            restored = select_shared(self.read_committed().files)
+            if with_ha_cf and (accepted := self.read_accepted_ha_cf()):
+                restored["ha.cf"] = accepted
+            for name, data in restored.items():
                 if expected[name] != data:
                     self._keep_copy(name, expected[name])
                     # The mode of a deleted file is unknown, and it may contain passwords.
@@ -405,6 +444,7 @@ class VersionStore:
         for name, data in head.files.items():
             if files[name] != data and (files[name] or b"") == (pending.replaced[name] or b""):
                 _write_file(self.config_dir / name, data)
+        self._update_accepted_ha_cf(head.files["ha.cf"])
         atomic_file.write(self.get_path(head.number), FORMAT, head)
 
     def _finish_commit(self, pending: _PendingCommit) -> None:

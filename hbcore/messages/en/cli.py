@@ -100,7 +100,8 @@ MESSAGES: dict[str, str] = {
     "node-change-pending": "the node list in ha.cf ({nodes}) has not been loaded. First repeat that change, or revert "
     "it with `hbctl node cancel`",
     "node-lost-during-change": "{node} is down, and may still have the old node list. If it does "
-    "not rejoin, run `hbctl config copy {node}` and restart hbcored on it",
+    "not rejoin, run `hbctl config copy {node}`. On that node, stop hbcored, run `hbctl config apply --local "
+    "--force`, and start it again",
     "node-change-rolled-back": "the change to the node list was rolled back: {reason}",
     "node-no-daemon": "hbcored is not running on this node, so the state of the other nodes is unknown. Run this on a "
     "node where it is running, or use --local to change only the local configuration",

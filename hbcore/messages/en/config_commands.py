@@ -181,6 +181,14 @@ MESSAGES: dict[str, str] = {
     "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used. Correct it, or run `hbctl "
     "config discard`: {error}",
     "alarm-ha-cf-invalid": "hbcored on {node} could not start again with the edited ha.cf: {error}",
+    "alarm-members-edited": "{node} ignores an edited file: {error}",
+    "members-edited": "the node list ({listed}) differs from the committed one ({members}). Change it with `hbctl "
+    "node add`, `remove` or `replace`. To revert an edit on a node, run `hbctl config discard` there",
+    "role-edited": "the role of {node} (server or witness) cannot be changed in place. Stop it, run `hbctl node "
+    "remove {node}`, and add it again. To revert an edit on a node, run `hbctl config discard` there",
+    "hbcored-members-edited": "ha.cf is ignored, because its node list differs from the committed one ({members}). "
+    "To restore it, run `hbctl config discard`. Only if no running node has the old list, as after renaming the nodes "
+    "of a stopped cluster, run `hbctl config apply --local --force` while hbcored is stopped.",
     "why-edited-here": "{group} does not start on {node}, where its resources were edited by hand. Run `hbctl config "
     "apply` there (with --local if the node is alone), or `hbctl config discard`",
     "show-applying": "applying version {version} ({done} of {total} nodes)",

@@ -1,0 +1,66 @@
+"""Compare configuration files with the committed members and their roles (docs/decisions/0022).
+
+The members are the nodes in `VersionStore.read_accepted_ha_cf`, and their roles are in the committed hbcore.yaml. Both
+are free to change until this node has met a peer.
+"""
+
+from __future__ import annotations
+
+import contextlib
+
+from hbcore.config.load import HBCORE_YAML, list_nodes
+from hbcore.config.parsers import hbcore_yaml
+from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore, select_shared
+from hbcore.model.config import Problem, Severity, SourceLocation
+
+
+def select_committed(store: VersionStore, version: StoredVersion) -> dict[str, bytes | None]:
+    """Return the files that hbcored loads instead of those in the directory.
+
+    These are the shared files of `version` and, if the node list was edited, the accepted ha.cf. That file is replaced
+    as a whole, because its unicast links belong to its node list.
+    """
+    files = select_shared(version.files)
+    accepted = store.read_accepted_ha_cf()
+    with contextlib.suppress(OSError):  # `load_config` reports an unreadable file
+        if check_node_list(accepted, store.read_ha_cf()):
+            files["ha.cf"] = accepted
+    return files
+
+
+def check_files(store: VersionStore, files: FileContents) -> Problem | None:
+    """Return an error if `files` have other members or roles than the committed ones."""
+    return check_node_list(store.read_accepted_ha_cf(), files["ha.cf"]) or check_roles(store, files)
+
+
+def check_node_list(accepted: bytes | None, ha_cf: bytes | None) -> Problem | None:
+    """Return an error if `ha_cf` lists other nodes than the `accepted` file. The parser reports one without any."""
+    members = list_nodes(accepted)
+    listed = list_nodes(ha_cf)
+    if not members or not listed or listed == members:
+        return None
+    args = (("listed", ", ".join(listed)), ("members", ", ".join(members)))
+    return Problem(severity=Severity.ERROR, location=SourceLocation("ha.cf", 0), code="members-edited", args=args)
+
+
+def check_roles(store: VersionStore, files: FileContents) -> Problem | None:
+    """Return an error if `files` turn a server into a witness, or a witness into a server."""
+    remaining = set(list_nodes(store.read_accepted_ha_cf())).intersection(list_nodes(files["ha.cf"]))
+    if not remaining:
+        return None
+    old = _parse_witnesses(store.read_committed().files)
+    new = _parse_witnesses(files)
+    if old is None or new is None or not (changed := (old ^ new) & remaining):
+        return None
+    args = (("node", min(changed)),)
+    return Problem(severity=Severity.ERROR, location=SourceLocation(HBCORE_YAML, 0), code="role-edited", args=args)
+
+
+def _parse_witnesses(files: FileContents) -> set[str] | None:
+    """Return the witnesses, or None if hbcore.yaml has an error, which may hide them."""
+    if not (data := files.get(HBCORE_YAML)):
+        return set()
+    parsed, problems = hbcore_yaml.parse(data.decode("utf-8", "surrogateescape"))
+    if any(problem.severity is Severity.ERROR for problem in problems):
+        return None
+    return {entry.word for entry in parsed.witnesses}
