@@ -8,7 +8,7 @@ from pathlib import Path
 from hbcore.admin.check import members
 from hbcore.api.errors import ControlError
 from hbcore.config.load import load_config
-from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
+from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring

@@ -13,18 +13,18 @@ import subprocess
 import time
 from pathlib import Path
 
-from hbcore.config.load import list_nodes
-from hbcore.admin.check import members
 from hbcore.admin import local_daemon
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import VersionRef
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.host.process import instance_lock
 from hbcore.host.services import has_systemd
-from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest, select_shared
+from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir

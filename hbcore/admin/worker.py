@@ -14,9 +14,9 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
+from hbcore.admin.check import members
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (

@@ -20,10 +20,11 @@ from typing import NoReturn
 
 from msgspec.structs import replace
 
-from hbcore.admin.check import members
 from hbcore import __version__, set_process_name
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import format_problems, run_preflight
-from hbcore.config.load import list_nodes, load_config, parse_draft
+from hbcore.config.load import load_config, parse_draft
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.process.instance_lock import RESUME_ENV_VAR, SUCCESSOR_FD_ENV
@@ -34,7 +35,6 @@ from hbcore.host.storage.config_versions import (
     VersionStore,
     compute_shared_digest,
     compute_wire_digest,
-    select_shared,
 )
 from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError

@@ -110,11 +110,6 @@ def _parse_draft(*contents: bytes) -> ClusterConfig:
     return cluster.build_draft(cluster.ParsedFiles(*parsed))[0]
 
 
-def list_nodes(data: bytes | None) -> list[str]:
-    """Return the sorted names of the nodes in the contents of ha.cf."""
-    return sorted(node.word for node in ha_cf.parse((data or b"").decode("utf-8", "surrogateescape"))[0].nodes)
-
-
 def _has_errors(problems: list[Problem] | tuple[Problem, ...]) -> bool:
     return any(p.severity is Severity.ERROR for p in problems)
 

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.config.load import list_nodes
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.base import Message
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
 from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
@@ -190,14 +190,15 @@ class ConfigFollower:
         if self._has_members or head is None or head.ref != self._state.config.version:
             return
         local, *peers = list_node_versions(self._state, clock.now_ns())
-        if not any(peer.version.digest == local.version.digest for peer in peers):
-            return
-        with contextlib.suppress(OSError):  # the next poll tries again
-            on_disk = await asyncio.to_thread(self._store.read_ha_cf)
-            for ha_cf in (on_disk, head.files["ha.cf"]):  # the file may have been edited since the start
-                if list_nodes(ha_cf) == sorted(self._state.config.nodes):
-                    await asyncio.to_thread(self._store.accept_ha_cf, ha_cf, head)
-                    return
+        if any(peer.version.digest == local.version.digest for peer in peers):
+            with contextlib.suppress(OSError):  # the next poll tries again
+                await asyncio.to_thread(self._accept_ha_cf, head, self._state.config.nodes)
+
+    def _accept_ha_cf(self, head: StoredVersion, nodes: Sequence[str]) -> None:
+        for ha_cf in (self._store.read_ha_cf(), head.files["ha.cf"]):  # the file may have been edited since the start
+            if list_nodes(ha_cf) == sorted(nodes):
+                self._store.accept_ha_cf(ha_cf, head)
+                return
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
         request = SyncRequest(self._state.config.version, step, load=self._must_load)

@@ -173,7 +173,6 @@ class Engine:
             membership,
             former_macs=stored.own_macs,
             version=version,
-            servers=stored.servers or tuple(peers),  # without a stored list, any witness may have been a server
             exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )
@@ -224,7 +223,6 @@ class Engine:
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
             if stored_group.assigned and name not in recorded and not resumed and not state.uses_majority:
                 delayed_takeover.reserve_as_last_owner(state, group, now_ns)
-        clearance.note_servers(state, stored.config_version)
         reconcile.configure_groups(state, now_ns)
 
     def load_config(self, config: ClusterConfig, now_ns: int) -> None:
@@ -235,7 +233,6 @@ class Engine:
         previous = self.state.config
         self.state.config = config
         self.state.config_sync.digest = config.digest()
-        clearance.note_servers(self.state, previous.version.number)
         reconcile.configure_groups(self.state, now_ns)
         fencing.on_config_loaded(self.state, previous, now_ns)
         self._reset_caches()
@@ -307,7 +304,7 @@ class Engine:
                 group.election.vote_for(state.config.name_of(vote - 1), now_ns - 1)
             was_owner = group.ownership.assigned or group.election.vote == state.node_name
             may_run_here = was_owner or group.written_record is not None or group.frozen
-            if state.is_witness and not may_run_here:  # it may have been a server until now
+            if state.is_witness and not may_run_here:  # it may have been a server before it was added again
                 group.lifecycle.skip_probe()
             if not resumed and group.exclusive:  # ownership ends with hbcored: the node may have been fenced since
                 group.ownership.lose(group.ownership.epoch)
@@ -333,7 +330,6 @@ class Engine:
             self._reset_caches()
         if self.state.former_exclusive_keys:
             clearance.forget_former_resources(self.state)
-        clearance.forget_former_servers(self.state, now_ns)
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         effects += replication.advance(self.state, now_ns)

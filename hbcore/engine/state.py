@@ -185,8 +185,6 @@ class EngineState:
         durable_seq: Sequence number of the last state write that succeeded.
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
-        servers: The nodes that may be running resources. A server that was made a witness remains among them until
-            it has stopped its groups. So does a witness that may have been a server without this node knowing.
         exclusive_keys: The `list_resource_keys` of the exclusive groups.
         former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
@@ -216,7 +214,6 @@ class EngineState:
     durable_seq: int = 0
     failed_seq: int = 0
     alarm_flags: int = 0
-    servers: tuple[str, ...] = ()
     exclusive_keys: tuple[int, ...] = ()
     former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
@@ -245,6 +242,11 @@ class EngineState:
     @property
     def is_witness(self) -> bool:
         return self.node_name in self.config.witnesses
+
+    @property
+    def server_peers(self) -> list[PeerView]:
+        """The peers that are not witnesses."""
+        return [peer for name, peer in self.peers.items() if name not in self.config.witnesses]
 
     @property
     def majority(self) -> int:
@@ -417,7 +419,7 @@ class EngineState:
             return True
         if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
             return True
-        if peer.name not in self.servers or peer.left:
+        if peer.name in self.config.witnesses or peer.left:
             return False
         if report is not None and report.digest == group.digest:
             return False
@@ -571,7 +573,7 @@ class EngineState:
         """
         current = self.own_macs
         former = tuple(mac for mac in self.former_macs if mac not in current)
-        known = all(peer.macs for name, peer in self.peers.items() if name in self.servers)
+        known = all(peer.macs for peer in self.server_peers)
         return (*self.peer_macs, *former) if known and self.peer_macs else ()
 
     def mode(self) -> NodeMode:
@@ -803,8 +805,6 @@ class EngineState:
             keys,
             self.known_timers,
             self.unverified_replicas,
-            self.servers,
-            self.config.version.number,
         )
 
 

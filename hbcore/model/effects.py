@@ -142,8 +142,6 @@ class StoredState(Struct, frozen=True):
     exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
     known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
-    servers: tuple[str, ...] = ()  # see EngineState.servers
-    config_version: int = 0  # the number of the last version that `servers` takes into account
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

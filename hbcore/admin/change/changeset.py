@@ -19,13 +19,13 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from hbcore.admin.check import members
 from hbcore.admin import service
 from hbcore.admin.change import checked_addresses, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api, version_to_api
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
@@ -33,7 +33,8 @@ from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.replication import ConfigFinding, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
-from hbcore.config.load import list_nodes, parse_draft
+from hbcore.config.load import parse_draft
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
 from hbcore.engine.policy.constraints import sort_primaries_first

@@ -5,9 +5,9 @@ from __future__ import annotations
 import contextlib
 from itertools import pairwise
 
-from hbcore.admin.check import members
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
 from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.check import members
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import ConfigFinding

@@ -19,9 +19,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, shared_secrets
-from hbcore.admin.check import drbd
+from hbcore.admin.check import drbd, members
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import EXPOSURE_CODES
@@ -32,7 +31,7 @@ from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
-from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
+from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES

@@ -13,17 +13,18 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.check import members
 from hbcore.admin.change import checked_addresses, ha_cf_change, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, NodeChange
-from hbcore.config.load import list_nodes, load_config, parse_draft
+from hbcore.config.load import load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import (

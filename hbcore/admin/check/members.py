@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import contextlib
 
-from hbcore.config.load import HBCORE_YAML, list_nodes
+from hbcore.config.load import HBCORE_YAML
 from hbcore.config.parsers import hbcore_yaml
+from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore, select_shared
 from hbcore.model.config import Problem, Severity, SourceLocation
 
@@ -35,9 +36,11 @@ def check_files(store: VersionStore, files: FileContents) -> Problem | None:
 
 def check_node_list(accepted: bytes | None, ha_cf: bytes | None) -> Problem | None:
     """Return an error if `ha_cf` lists other nodes than the `accepted` file. The parser reports one without any."""
+    if accepted in (None, ha_cf):
+        return None
     members = list_nodes(accepted)
     listed = list_nodes(ha_cf)
-    if not members or not listed or listed == members:
+    if not listed or listed == members:
         return None
     args = (("listed", ", ".join(listed)), ("members", ", ".join(members)))
     return Problem(severity=Severity.ERROR, location=SourceLocation("ha.cf", 0), code="members-edited", args=args)

@@ -6,13 +6,12 @@ import contextlib
 import os
 from pathlib import Path
 
-from hbcore.host.storage.config_versions import VersionStore
-from hbcore.admin.check import members
-from hbcore.admin.check import drbd
+from hbcore.admin.check import drbd, members
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, location_sort_key, run_preflight
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Problem, Severity
 from hbcore.paths import get_config_dir
 

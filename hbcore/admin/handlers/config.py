@@ -10,13 +10,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.check import members
 from hbcore.admin.change import ha_cf_change, manual_edits
 from hbcore.admin.change.changeset import EditPolicy
 from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change, plan_cib_undo
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
 from hbcore.admin.change.ha_cf_change import build_edits, build_sync_edit, decode_file
 from hbcore.admin.change.staging import problem_to_api
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.report import check_path
 from hbcore.admin.diff import format_config_diff

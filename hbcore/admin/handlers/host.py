@@ -8,9 +8,9 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
 from hbcore.admin.change.staging import refuse_if
 from hbcore.admin.check import members
-from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
@@ -23,7 +23,7 @@ from hbcore.admin.dispatch import (
 from hbcore.admin.doctor import collect
 from hbcore.admin.install import components, files
 from hbcore.admin.install.files import InstallFile
-from hbcore.admin.load_config import load_valid_config
+from hbcore.admin.load_config import load_valid_config, read_committed_files
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.node_facts import ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest
@@ -68,7 +68,7 @@ def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescripti
     if context.is_pacemaker:
         raise ControlError("service-is-pacemaker")
     is_running = bool(service.find_pid())
-    config = parse_draft(context.store.read_files())
+    config = parse_draft({**context.store.read_files(), **read_committed_files(context.config_dir)})
     status = None
     with contextlib.suppress(ControlError):
         status = local_daemon.get_status() if is_running else None
@@ -225,10 +225,11 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
     service.require_pid()
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        refuse_if(members.check_files(context.store, context.read_files()))
+        member_edit = members.check_files(context.store, context.read_files())
         has_edits = context.store.has_edits()
-        if has_edits and (errors := service.list_config_errors(context.config_dir, as_edited=True)):
+        if (has_edits or member_edit) and (errors := service.list_config_errors(context.config_dir, as_edited=True)):
             raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
+        refuse_if(member_edit)
         started = time.monotonic()
         old_pid, new_pid = service.hot_restart(get_runtime_dir())
         duration_ms = round((time.monotonic() - started) * 1000)

@@ -14,13 +14,13 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.change.staging import refuse_if
-from hbcore.admin.check import members
 from hbcore.admin import local_daemon
 from hbcore.admin.change import changeset, unfenced_disks
 from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.change.staging import refuse_if
+from hbcore.admin.check import members
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.admin.doctor.collect import resolve_hostname
 from hbcore.api.errors import ControlError, make_message

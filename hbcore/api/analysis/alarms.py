@@ -253,6 +253,7 @@ ALARMS: dict[str, AlarmKind] = {
     # Configuration. Those without a delay are expected during a change.
     "alarm-config-diverged":        AlarmKind("config-diverged", "critical", "diverged", SOON),
     "alarm-config-lost":            AlarmKind("config", "warning", "host", LATER),
+    "alarm-members-edited":         AlarmKind("config", "warning", "host", LATER),
     "alarm-config-unloaded":        AlarmKind("config", "warning", "host", LATER),
     "config-sync-failed":           AlarmKind("config", "warning", "host", LATER),
     "alarm-config-invalid":         AlarmKind("config", "warning", "", LATER),

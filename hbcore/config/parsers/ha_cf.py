@@ -331,3 +331,8 @@ def _parse_facility(word: str) -> str | ParseFailure:
 
 def _parse_cluster_name(word: str) -> str | ParseFailure:
     return word if re.fullmatch(r"[A-Za-z0-9._-]{1,64}", word) else values.make_failure("cluster-bad", value=word)
+
+
+def list_nodes(data: bytes | None) -> list[str]:
+    """Return the sorted names of the nodes in the contents of ha.cf."""
+    return sorted(node.word for node in parse((data or b"").decode("utf-8", "surrogateescape"))[0].nodes)

@@ -42,8 +42,8 @@ class ElectionState(Struct):
     def withdraw_if_unlisted(self, nodes: Container[str]) -> None:
         """Withdraw the stored vote if it is for a node that is no longer in `nodes`, and remember that node's name.
 
-        `hbctl node` requires proof that a node runs nothing before removing it, but the configuration can also be
-        edited by hand.
+        `hbctl node` requires proof that a node runs nothing before removing it, but a node list can also be forced
+        on a stopped node.
         """
         if self.vote and self.vote not in nodes:
             self.unlisted_node = self.vote

@@ -199,7 +199,7 @@ def _needs_all_servers(state: EngineState, new: GroupDef, proposed: ProposedGrou
 
 def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:
     """Return the servers that could neither probe a new resource nor are known to run nothing."""
-    absent = (state.peers[node] for node in state.absent_nodes(now_ns) if node in state.servers)
+    absent = (state.peers[node] for node in state.absent_nodes(now_ns) if node in state.config.resource_nodes)
     unaccounted = {peer.name for peer in absent if not clearance.runs_nothing(state, peer, now_ns)}
     return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
 

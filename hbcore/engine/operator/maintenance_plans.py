@@ -48,7 +48,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         awaited.update(set(maintenance.find_unfrozen_peers(state, group, now_ns)) - state.live_peers(now_ns))
     frozen = {step.subject for step in steps}
     warnings: list[tuple[str, MessageArgs]] = [("maintenance-no-failover", ())] if frozen else []
-    if awaited := awaited.intersection(state.servers):
+    if awaited := awaited.intersection(state.config.resource_nodes):
         warnings.append(("maintenance-waits", (("nodes", ", ".join(sorted(awaited))),)))
     others = [
         group.definition.display_name

@@ -41,7 +41,6 @@ def is_evidence(state: EngineState, mac: bytes, now_ns: int) -> bool:
     if mac in state.peer_macs:
         return not any(mac in peer.macs for peer in absent)
     if not state.cluster_macs:  # it may be from any server whose MAC addresses are unknown
-        servers = [peer for name, peer in state.peers.items() if name in state.servers]
-        return any(not peer.macs and peer not in absent for peer in servers)
+        return any(not peer.macs and peer not in absent for peer in state.server_peers)
     # Some networks answer for every address with their router's MAC address, which is no conflict.
     return state.config.trusts_arp or mac in state.cluster_macs

@@ -101,31 +101,6 @@ def _has_applied_config(state: EngineState, peer: PeerView) -> bool:
     return all(group.digest != NOT_APPLIED for group in report.groups)
 
 
-def note_servers(state: EngineState, previous_version: int) -> None:
-    """After a change of the configuration, update `state.servers`. A node that has become a witness stays in it."""
-    servers = {*state.servers, *state.config.resource_nodes}
-    if state.config.version.number > previous_version + 1:  # a witness may have been a server in between
-        servers.update(state.peers)
-    state.servers = tuple(sorted(servers.intersection(state.config.nodes)))
-
-
-def forget_former_servers(state: EngineState, now_ns: int) -> None:
-    """Remove the witnesses that have stopped their groups from `state.servers`."""
-    for witness in state.config.witnesses:
-        if witness in state.servers and _has_become_witness(state, witness, now_ns):
-            state.servers = tuple(name for name in state.servers if name != witness)
-
-
-def _has_become_witness(state: EngineState, node: str, now_ns: int) -> bool:
-    if node == state.node_name:
-        return all(group.lifecycle.run_state is GroupRunState.STOPPED for group in state.groups.values())
-    peer = state.peers[node]
-    report = peer.report
-    if peer.state(now_ns) not in REACHABLE_STATES or report.mode is NodeMode.JOINING:
-        return False
-    return _has_applied_config(state, peer) and all(group.state is GroupRunState.STOPPED for group in report.groups)
-
-
 def update(state: EngineState, group: Group, now_ns: int) -> None:
     """Clear the group's resources if no other node needs to be waited for."""
     if group.is_cleared:
@@ -169,7 +144,7 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
     outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return [name for name in outdated if not runs_nothing(state, state.peers[name], now_ns)] or outdated
-    servers = [peer for name, peer in state.peers.items() if name in state.servers]
+    servers = state.server_peers
     unfenced = state.unfenced_nodes(now_ns)
     return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
 
@@ -179,7 +154,7 @@ def _may_overlap(state: EngineState, peer: PeerView, group: Group, now_ns: int) 
 
     Services wait for a live peer's probes, but only for the grace period. Addresses wait while it may have them.
     """
-    if peer.name not in state.servers:
+    if peer.name in state.config.witnesses:
         return False
     is_live = peer.state(now_ns) in REACHABLE_STATES
     has_new_service = any(resource.is_service for resource in group.uncleared_resources)
@@ -299,8 +274,7 @@ def _list_successors(state: EngineState, group: Group) -> list[Group]:
 
 def _awaits_other_version(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a server with another version may have the group's new addresses, which it has no reason to give up."""
-    servers = [peer for name, peer in state.peers.items() if name in state.servers]
-    differing = [peer for peer in servers if peer.report.config_version != state.config.version]
+    differing = [peer for peer in state.server_peers if peer.report.config_version != state.config.version]
     return any(_may_have_addresses(state, peer, group, now_ns) for peer in differing)
 
 
@@ -310,7 +284,7 @@ def _is_version_distributed(state: EngineState, now_ns: int) -> bool:
     outdated = [peer for peer in state.peers.values() if peer.report.config_version.number < number]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return False
-    return all(peer.name not in state.servers or runs_nothing(state, peer, now_ns) for peer in outdated)
+    return all(peer.name in state.config.witnesses or runs_nothing(state, peer, now_ns) for peer in outdated)
 
 
 def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -330,7 +304,7 @@ def list_nodes_to_fence(state: EngineState, group: Group, now_ns: int) -> list[s
     if not live_peers.isdisjoint(state.active_nodes(group, now_ns)):
         return []
     peers = [state.peers[node] for node in list_obstacles(state, group, now_ns) if node not in live_peers]
-    peers = [peer for peer in peers if peer.name in state.servers and not state.is_known_off(peer)]
+    peers = [peer for peer in peers if peer.name in state.config.resource_nodes and not state.is_known_off(peer)]
     if all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
         return [peer.name for peer in peers]
     return []

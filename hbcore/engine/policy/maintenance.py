@@ -62,7 +62,7 @@ def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[s
         name
         for name, peer in state.peers.items()
         if name not in frozen
-        and not (has_majority and (name not in state.servers or peer.left or _is_off(state, peer, now_ns)))
+        and not (has_majority and (name in state.config.witnesses or peer.left or _is_off(state, peer, now_ns)))
     ]
 
 
@@ -146,7 +146,7 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
     instances = find_instances(state, group, now_ns)
     if len(instances) > 1:
         return DUPLICATE, instances
-    servers = [peer for name, peer in state.peers.items() if name in state.servers and not _is_off(state, peer, now_ns)]
+    servers = [peer for peer in state.server_peers if not _is_off(state, peer, now_ns)]
     probing = [] if group.lifecycle.fully_probed else [state.node_name]
     silent = []
     for peer in servers:
@@ -165,7 +165,7 @@ def find_unknown_group_obstacle(state: EngineState, name: str, now_ns: int) -> t
 
     These are the silent servers that are not confirmed off, or else those that still report the group.
     """
-    servers = [peer for peer in state.peers.values() if peer.name in state.servers and not _is_off(state, peer, now_ns)]
+    servers = [peer for peer in state.server_peers if not _is_off(state, peer, now_ns)]
     if silent := [peer.name for peer in servers if peer.state(now_ns) not in REACHABLE_STATES]:
         return UNACCOUNTED, silent
     if holders := [peer.name for peer in servers if peer.group_report(compute_group_id(name)) is not None]:
@@ -181,7 +181,7 @@ def _update_frozen(
         group.maintenance_version = override.version
         if override.ending:
             lifecycle.forget_states()
-    if state.node_name not in (*state.servers, override.owner):
+    if state.is_witness:
         lifecycle.skip_probe()
     if override.owner == state.node_name and not override.ending:
         delayed_takeover.reserve_as_last_owner(state, group, now_ns)
@@ -202,7 +202,7 @@ def _may_end_without_instance(state: EngineState, group: Group, now_ns: int) -> 
     """
     if not state.is_witness:
         return True
-    servers = state.peer_reports(group).keys() & state.servers
+    servers = state.peer_reports(group).keys() & state.config.resource_nodes
     return group.is_removed and all(_is_off(state, state.peers[name], now_ns) for name in servers)
 
 
@@ -251,7 +251,7 @@ def _thaw(state: EngineState, group: Group, now_ns: int) -> None:
     """Return to normal operation, beginning with the same probe as at startup."""
     _reset_history(state, group, now_ns)
     group.lifecycle.probe_again(now_ns)
-    if state.node_name not in state.servers:
+    if state.is_witness:
         group.lifecycle.skip_probe()
 
 

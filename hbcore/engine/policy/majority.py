@@ -141,8 +141,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
         located_by_peer = any(
             report.located and report.digest == group.digest and report.vote in heard_votes for report in reports
         )
-        servers = (peer for name, peer in state.peers.items() if name in state.servers)
-        if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
+        if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in state.server_peers):
             group.is_located = True
 
 

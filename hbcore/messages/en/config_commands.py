@@ -141,9 +141,11 @@ MESSAGES: dict[str, str] = {
     "cancel`.",
     "revert-not-in-history": "{node} cannot revert its ha.cf, because the change is not in its history. Use `hbctl "
     "config set` or `hbctl link` instead.",
-    "help-config-apply-force": "also replace versions that other nodes have committed independently",
+    "help-config-apply-force": "also replace versions that other nodes have committed independently. With "
+    "--local on a stopped node, also accept an edited node list",
     "help-config-discard": "Discard the manual edits on this node. The committed haresources, hbcore.yaml and "
-    "ldirectord.cf are restored, and each edited file is kept as NAME.discarded.",
+    "ldirectord.cf are restored, and so is ha.cf if its node list was edited. Each edited file is "
+    "kept as NAME.discarded.",
     "example-config-discard": "hbctl config discard",
     "discard-done": "Restored version {version}. The edits are kept in {names}.",
     "config-has-edits": "Nothing was written: the configuration on {node} was edited by hand. Run `hbctl config "

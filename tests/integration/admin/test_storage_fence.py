@@ -59,22 +59,6 @@ def test_first_reservation_is_refused_while_another_node_runs_an_exclusive_group
     assert raised.value.code == "fence-storage-in-use"
 
 
-def test_server_that_may_still_be_writing_cannot_become_a_witness(
-    served: ServerThread, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    status = healthy_status()
-    lost = replace(status.nodes[1], name="node3", state="offline")
-    served.cluster.current_status = replace(status, nodes=[*status.nodes, lost])
-    context = AdminContext(config_dir=write_config(tmp_path, {**FILES, "ha.cf": f"{FILES['ha.cf']}node node3\n"}))
-    monkeypatch.setenv("HBCORE_CONFIG", str(context.config_dir))
-    monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
-    before = context.read_files()
-    after = {**before, "hbcore.yaml": b"schema: 1\nwitness: [node3]\n"}
-    with pytest.raises(ControlError) as raised:
-        changeset.prepare(context.config_dir, context.store, before, after)
-    assert raised.value.code == "node-remove-unfenced"
-
-
 def test_node_without_storage_fence_device_is_reported(tmp_path: Path) -> None:
     files = {**FILES, "hbcore.yaml": "schema: 1\nfencing: {node1: {agent: fence_scsi, devices: /dev/sda}}\n"}
     findings = run_query(ListFenceDevices(), AdminContext(config_dir=write_config(tmp_path, files))).findings

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
-from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
+from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
@@ -208,100 +208,6 @@ def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: 
     reload(sim, replace(config, groups=(other_group(config),)), 2, 3)
     run_exclusively(sim, PAST_INITDEAD_S)
     assert nodes_running(sim) == (["node2"] if fencing else ["node1"])
-
-
-def make_first_node_a_witness(config: ClusterConfig, group: GroupDef) -> ClusterConfig:
-    return replace(config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
-
-
-@pytest.mark.system
-@pytest.mark.parametrize(("reboots", "loses_state"), [(False, False), (True, False), (True, True)])
-def test_renamed_group_waits_for_a_lost_owner_that_was_made_a_witness(reboots: bool, loses_state: bool) -> None:
-    config = database_config()
-    sim = MajoritySim(config)
-    sim.partition(1)
-    run_exclusively(sim, 2)
-    reload(sim, make_first_node_a_witness(config, other_group(config)), 2, 3)
-    if reboots:
-        for number in (2, 3):
-            sim.node(number).power_off()
-            if loses_state:
-                sim.node(number).kernel.stored = StoredState()
-            sim.node(number).boot()
-    run_exclusively(sim, PAST_INITDEAD_S)
-    assert nodes_running(sim) == ["node1"]
-
-    sim.node(1).power_off()
-    run_exclusively(sim, 2)
-    command(sim, 2, "fence", "node1", "")
-    assert nodes_running(sim) == ["node2"]
-
-
-@pytest.mark.system
-def test_node_that_missed_the_time_of_a_witness_as_a_server_waits_for_it() -> None:
-    config = database_config()
-    sim = MajoritySim(make_first_node_a_witness(config, config.groups[0]))
-    sim.node(3).power_off()
-    reload(sim, config, 1, 2)
-    run_exclusively(sim, 3)
-    command(sim, 1, "group-move", "node1")
-    sim.partition(1)
-    run_exclusively(sim, 2)
-    reload(sim, make_first_node_a_witness(config, other_group(config)), 2)
-    sim.node(3).config = sim.node(2).config
-    sim.node(3).boot()
-    run_exclusively(sim, PAST_INITDEAD_S)
-    assert nodes_running(sim) == ["node1"]
-
-
-def restart_with(sim: MajoritySim, number: int, config: ClusterConfig) -> None:
-    machine = sim.node(number)
-    machine.kill_hbcored()
-    machine.config = config
-    machine.start_hbcored()
-    run_exclusively(sim, 3)
-
-
-@pytest.mark.system
-def test_new_witness_remembers_its_failed_stop_across_restarts() -> None:
-    config = database_config()
-    sim = MajoritySim(config)
-    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
-    reload(sim, make_first_node_a_witness(config, other_group(config)))
-    run_exclusively(sim, 5)
-    for _ in range(2):
-        restart_with(sim, 1, sim.node(1).config)
-    assert nodes_running(sim) == ["node1"]
-
-
-@pytest.mark.system
-@pytest.mark.parametrize("is_moved_by_hand", [False, True])
-def test_server_that_became_a_witness_during_maintenance_reports_its_service(is_moved_by_hand: bool) -> None:
-    config = replace(database_config(), version=ConfigVersion(2))
-    sim = MajoritySim(database_config())
-    if is_moved_by_hand:
-        command(sim, 1, "group-move", "node2")
-    command(sim, 1, "maintenance-on")
-    sim.node(2).kernel.services.discard(DB)
-    sim.node(1).kernel.services.add(DB)
-    for number in (1, 2, 3):
-        restart_with(sim, number, make_first_node_a_witness(config, config.groups[0]))
-    command(sim, 2, "maintenance-off")
-    run_exclusively(sim, 5)
-    assert len(nodes_running(sim)) == 1
-
-
-def test_renamed_group_does_not_wait_for_a_server_that_was_lost_after_it_became_a_witness() -> None:
-    config = database_config()
-    sim = MajoritySim(config)
-    reload(sim, make_first_node_a_witness(config, config.groups[0]))
-    run_exclusively(sim, 3)
-    sim.node(1).power_off()
-    reload(sim, make_first_node_a_witness(config, other_group(config)), 2, 3)
-    run_exclusively(sim, 3)
-    assert nodes_running(sim) == ["node2"]
-    command(sim, 2, "group-stop", group="other")
-    assert nodes_running(sim) == []
 
 
 @pytest.mark.system
