@@ -6,6 +6,7 @@ The lab's nodes have no systemd, so a script stands in for systemctl.
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Sequence
 from typing import Any
@@ -14,8 +15,9 @@ import pytest
 
 from hbcore.model.commands import SUSPENSION_REASON
 from tests.support.cluster.harness import Cluster, RunResult
-from tests.support.cluster.node_ssh import DIR, set_up_ssh
+from tests.support.cluster.node_ssh import DIR, build_hbctl_argv, set_up_ssh
 from tests.support.cluster.queries import HBCORED, until, write_file
+from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.needs("sshd", "ssh", "ssh-keygen"), pytest.mark.timeout(300)]
 
@@ -37,6 +39,8 @@ SYSTEMCTL = f"""#!/bin/sh
 setsid {shlex.join(HBCORED)} >>/var/log/hbcored.err 2>&1 </dev/null &
 until [ -S /run/hbcore/hbcore.sock ]; do sleep 0.1; done
 """
+# /etc/systemd is a link, which leads to the host's gates.
+PRETEND_SYSTEMD = "rm -f /etc/systemd; mkdir -p /run/systemd/system"
 
 
 def configure(c: Cluster, nodes: Sequence[str]) -> None:
@@ -94,9 +98,7 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
         assert take_calls(c, nodes) == ["stop app node2", "stop db node1"]
         assert not read_reply(hbctl("cluster", "stop", "--all", "--json"))["changed"]
 
-        for node in nodes:
-            assert c.run(node, "rm", "-f", "/etc/systemd").code == 0  # a link, which leads to the host's gates
-            assert c.run(node, "mkdir", "-p", "/run/systemd/system").code == 0
+        run_block(c, nodes, PRETEND_SYSTEMD)
         assert read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
         assert locate_groups(c) == {DB: "node1", APP: "node2"}
         assert take_calls(c, nodes) == ["start db node1", "start app node2"]
@@ -135,3 +137,69 @@ def test_commands_for_one_host_work_over_ssh() -> None:
         assert c.run("node2", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(new_pid)
         until(lambda: c.hbctl("node2", "cluster", "stop", "--dry-run").code == 0, 60)
         assert run_on_node2("cluster", "stop")["groups"][APP] == {"state": "started", "node": "node1"}
+
+
+def read_procedure(heading: str) -> list[str]:
+    """Return the shell blocks of a section of the guide."""
+    section = (ROOT / "docs/guide/operation.md").read_text().partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(r"```sh\n(.*?)```", section, re.S)
+
+
+def run_block(c: Cluster, nodes: Sequence[str], block: str) -> None:
+    """Run shell commands on each node in turn. `set_up_ssh` must have been called."""
+    prelude = f'HOME={DIR}; hbctl() {{ {shlex.join(build_hbctl_argv("/etc/ha.d/bin"))} "$@"; }}\n'
+    for node in nodes:
+        result = c.run(node, "sh", "-ec", prelude + block, timeout=120)
+        assert result.code == 0, (node, result)
+
+
+@pytest.mark.slow
+def test_cluster_is_backed_up_and_restored_as_documented() -> None:
+    nodes = ("node1", "node2")
+    (back_up,) = read_procedure("Back up the configuration")
+    stop, restore, start = read_procedure("Restore a cluster")
+    with Cluster(command=BOOT, nodes=nodes) as c:
+        configure(c, nodes)
+        c.start(*nodes)
+        set_up_ssh(c, "node1", {"node2": "node2"})
+        until(lambda: len(locate_groups(c)) == 3, 90)
+        run_block(c, nodes, back_up)
+        run_block(c, ["node1"], f"hbctl resource add {DB} logged::first --yes")
+        run_block(c, ["node2"], f"hbctl resource add {DB} logged::second --yes")
+
+        run_block(c, ["node1"], stop)
+        take_calls(c, nodes)
+        run_block(c, nodes, "umount /usr/local/sbin")  # the restore replaces the directory that is mounted there
+        run_block(c, nodes, restore)
+        run_block(c, nodes, f"mount --bind /etc/ha.d/bin /usr/local/sbin; {PRETEND_SYSTEMD}")
+        run_block(c, ["node1"], start)
+        assert sorted(take_calls(c, nodes)) == ["start app node2", "start db node1", "start spare node1"]
+        run_block(c, ["node1"], f"hbctl group move {DB} node2 --yes")
+        assert locate_groups(c)[DB] == "node2"
+
+
+@pytest.mark.slow
+def test_nodes_are_renamed_as_documented() -> None:
+    names = {"node1": "db1", "node2": "db2", "node3": "db3"}
+    nodes = tuple(names)
+    stop, rename, start = read_procedure("Rename the nodes")
+    with Cluster(command=BOOT, nodes=nodes) as c:
+        configure(c, nodes)
+        for node in nodes:
+            file = c.directory(node, "config") / "hbcore.yaml"
+            write_file(file, file.read_text().replace("true}", "true, failover: manual}", 1) + "witness: [node3]\n")
+        c.start(*nodes)
+        set_up_ssh(c, "node1", {node: f"{node},{names[node]}" for node in nodes[1:]})
+        until(lambda: len(locate_groups(c)) == 3, 90)
+        assert c.hbctl("node1", "group", "stop", SPARE).code == 0
+
+        run_block(c, ["node1"], stop)
+        take_calls(c, nodes)
+        for node, name in names.items():
+            run_block(c, [node], f"hostname {name}; sed -i s/node/db/g /etc/hosts; {PRETEND_SYSTEMD}")
+        run_block(c, nodes, rename)
+        run_block(c, ["node1"], start)
+        assert locate_groups(c) == {DB: "db1", APP: "db2"}
+        assert take_calls(c, nodes) == ["start db node1", "start app node2"]
+        run_block(c, ["node1"], "hbctl config set auto_failback off --yes")
+        assert "auto_failback off" in (c.directory("node3", "config") / "ha.cf").read_text()

@@ -155,6 +155,16 @@ def test_node_add_continues_when_a_node_dies_after_the_first_commit(c: Cluster) 
     wait_members(c, "node1", "node2", "node4")
     c.wait_served(by="node1")
 
+    copy_config(c, "node1", "node3")
+    c.power_on("node3")
+    until(lambda: c.status("node3"), 60)
+    for command in ("cluster stop --force", "config apply --local --force --yes"):
+        result = c.hbctl("node3", *command.split())
+        assert result.code == 0, result
+    c.power_off("node3")
+    c.power_on("node3")
+    wait_members(c, *NODES)
+
 
 @pytest.mark.slow
 def test_add_that_was_never_loaded_must_be_canceled_before_a_removal(c: Cluster) -> None:
@@ -169,3 +179,65 @@ def test_add_that_was_never_loaded_must_be_canceled_before_a_removal(c: Cluster)
     change_membership(c, "node1", "cancel")
     change_membership(c, "node1", "remove", "node3")
     assert [c.status(node)["quorum"]["mode"] for node in NODES[:2]] == ["two-node", "two-node"]
+
+
+def is_edit_reported(c: Cluster, node: str) -> bool:
+    return any(alarm["code"] == "alarm-members-edited" for alarm in c.status(node)["alarms"])
+
+
+@pytest.mark.slow
+def test_edited_node_list_has_no_effect_at_boot(c: Cluster) -> None:
+    """With the edited list, the standby and the new node would form a majority that ignores the owner."""
+    c.start("node1", "node2")
+    c.wait_served(by="node1")
+    wait_members(c, "node1", "node2")
+    with assert_no_split_brain(c):
+        write_config(c, NODES[:3])
+        c.start("node3")
+        until(lambda: is_edit_reported(c, "node1") and is_edit_reported(c, "node2"), 60)
+        for command in ("system reload", "config apply", "config apply --local --force"):
+            refused = c.hbctl("node2", *command.split(), "--yes", "--json")
+            assert refused.code == 1 and "members-edited" in refused.out, refused
+        c.power_off("node2")
+        c.power_on("node2")
+        until(lambda: is_edit_reported(c, "node2"), 60)
+        wait_members(c, "node1", "node2")
+
+        change_membership(c, "node1", "add", "node3", "--no-copy")
+        wait_members(c, *NODES[:3])
+        until(lambda: not any(is_edit_reported(c, node) for node in NODES[:3]))
+
+
+@pytest.mark.slow
+def test_role_changes_only_by_removing_and_adding_the_node(c: Cluster) -> None:
+    write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
+    c.start(*NODES[:3])
+    c.wait_served(by="node1")
+    wait_members(c, *NODES[:3])
+    assert c.hbctl("node3", "cluster", "stop").code == 0
+    change_membership(c, "node1", "remove", "node3")
+    change_membership(c, "node1", "add", "node3", "--witness", "--no-copy")
+    refused = c.hbctl("node1", "config", "rollback", "1", "--yes", "--json")
+    assert refused.code == 1 and "role-edited" in refused.out, refused
+
+    c.power_off("node3")
+    c.power_on("node3")  # with its old files
+    until(lambda: c.status("node3")["nodes"][2]["witness"], 90)
+    wait_members(c, *NODES[:3])
+    c.power_off("node1")
+    c.wait_served(by="node2")
+
+
+@pytest.mark.slow
+def test_removal_that_was_never_loaded_changes_no_role(c: Cluster) -> None:
+    write_config(c, NODES[:3], ha_cf=HA_CF + "deadtime 2\n")
+    for node in NODES[:3]:
+        (c.directory(node, "config") / "hbcore.yaml").write_text("schema: 1\nwitness: [node3]\n")
+    c.start("node1", "node2")
+    c.wait_served(by="node1")
+    assert c.hbctl("node1", "node", "remove", "node3", "--local", "--yes").code == 0
+    assert "node-other-role" in c.hbctl("node1", "node", "add", "node3", "--no-copy", "--local", "--yes", "--json").out
+    c.start("node3")
+    wait_members(c, *NODES[:3])
+    change_membership(c, "node1", "cancel")
+    assert all(c.status(node)["nodes"][2]["witness"] for node in NODES[:2])

@@ -37,7 +37,12 @@ def set_up_ssh(c: Cluster, client: str, host_names: dict[str, str], path: str = 
         known_hosts += f"{name} {(server_dir / 'host.pub').read_text()}"
     (client_dir / "known_hosts").write_text(known_hosts)
     (client_dir / "ssh_config").write_text(SSH_CONFIG)
+    return lambda *arguments: c.run(client, *build_hbctl_argv(path), *arguments, timeout=120)
+
+
+def build_hbctl_argv(path: str = "") -> list[str]:
+    """Return the command line of an hbctl that uses the settings of `set_up_ssh`."""
     search_path = os.pathsep.join(filter(None, (path, "/usr/sbin:/usr/bin:/sbin:/bin")))
     hbctl = [f"PATH={search_path}", f"PYTHONPATH={ROOT}", sys.executable, "-m", "hbcore.cli.hbctl"]
     settings = ["HBCORE_SSH=ssh", f"HBCORE_SSH_CONFIG={DIR}/ssh_config", f"HBCORE_REMOTE=env {' '.join(hbctl)}"]
-    return lambda *arguments: c.run(client, "env", *settings, *hbctl, *arguments, timeout=120)
+    return ["env", *settings, *hbctl]

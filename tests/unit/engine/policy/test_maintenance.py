@@ -444,17 +444,6 @@ def test_rename_that_only_a_standby_has_loaded_does_not_prevent_the_exit(nodes: 
     assert (engine(sim, 1).state.maintenance_of(DATABASE), nodes_running(sim)) == (None, ["node1"])
 
 
-def test_node_to_which_the_service_was_moved_cannot_become_a_witness() -> None:
-    """A witness is not probed, so the service would be started a second time."""
-    sim = database_in_maintenance(3, 0)
-    first, third = sim.node(1).kernel, sim.node(3).kernel
-    first.services, third.services = set(), first.services
-    run_exclusively(sim, 5)
-    config = sim.node(1).config
-    edited = replace(config, witnesses=("node3",), groups=database_config(3, witnesses=1).groups)
-    assert {machine.hot_restart(edited) for machine in sim.world.machines} == {"reload-group-in-maintenance"}
-
-
 @both_modes
 def test_colocated_groups_that_were_moved_together_stay(nodes: int, witnesses: int) -> None:
     """The exit of the follower must not act on the recorded owner of a group whose own exit is still to come."""
