@@ -16,6 +16,7 @@ from pathlib import Path
 from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.change.staging import check_files, choose_file_mode, is_private_file, problem_to_api, read_config_file
+from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
@@ -40,7 +41,11 @@ def read_host_files(request: ReadHostFiles, context: AdminContext) -> HostFiles:
     context.store.complete_pending()
     directory = context.config_dir
     files = {name: data for name in HOST_FILES if (data := read_config_file(directory / name)) is not None}
-    problems = run_preflight(directory, os.environ.get("HBCORE_NODE")).problems
+    problems = list(run_preflight(directory, os.environ.get("HBCORE_NODE")).problems)
+    accepted = context.store.read_accepted_ha_cf()
+    if accepted and (problem := members.check_node_list(accepted, files.get("ha.cf"))):
+        files["ha.cf"] = accepted
+        problems.append(problem)
     return HostFiles(
         node=get_local_node_name(),
         config_dir=str(directory),
@@ -64,12 +69,16 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
         after = {**after, "ha.cf": _keep_interface_names(old, new)}
     steps = list(_describe_private_files(directory, before, after))
     findings = check_files(directory, after)
+    in_effect = dict(before)
+    accepted = context.store.read_accepted_ha_cf()
+    if request.clear_overrides and members.check_node_list(accepted, after.get("ha.cf")):
+        in_effect["ha.cf"] = accepted  # the members change even if the host already has the new files
     preview = DraftResult(
         command=context.command,
         files={
-            name: format_config_diff(before[name] or b"", data or b"", name, name)[2:]
+            name: format_config_diff(in_effect[name] or b"", data or b"", name, name)[2:]
             for name, data in after.items()
-            if data != before[name] and not is_private_file(name)
+            if data != in_effect[name] and not is_private_file(name)
         },
         steps=[*steps, *([make_message("install-reload-keys")] if request.reload_keys else [])],
         # ha.cf may come from a node whose interfaces have other names.

@@ -21,6 +21,7 @@ class HostFiles(ApiStruct, frozen=True, kw_only=True):
         node: The host's node name.
         config_dir: Its configuration directory.
         files: The contents of the files that exist, and of the shared secrets that they refer to, by relative path.
+            If the node list was edited, ha.cf is the accepted one, which hbcored loads.
         errors: The errors that `hbctl config check` reports on that host.
     """
 

@@ -12,10 +12,13 @@ from hbcore.admin.change import version_sync
 from hbcore.admin.check.report import check_path
 from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.admin.handlers.config import plan_apply, plan_discard, plan_rollback, plan_setting
+from hbcore.admin.handlers.config_files import plan_install, read_host_files
 from hbcore.admin.handlers.nodes import plan_node_change
 from hbcore.admin.new_config import create_files
+from hbcore.admin.provision.copy import check_source
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import ApplyFiles, DiscardEdits, RollBack, SetSetting
+from hbcore.api.requests.config_files import InstallFiles, ReadHostFiles
 from hbcore.api.requests.nodes import AddNode, RemoveNode
 from hbcore.api.schema.replication import NodeChange, ValidateConfigParams
 from hbcore.cli import hbcored
@@ -159,3 +162,20 @@ def test_versions_of_peers_neither_commit_nor_overwrite_an_edited_node_list(cont
     assert version_sync.accept_version(store, replace(sent, nodes=NodeChange(add="n5"))).refusal is None
     assert load_at_boot().nodes == (*MEMBERS, "n5")
     assert store.read_ha_cf() == edited
+
+
+def test_edited_node_list_is_not_passed_on_to_another_host(context: AdminContext) -> None:
+    check_source(read_host_files(ReadHostFiles(), context))
+    edit(context, "ha.cf", "n2", "n4")
+    source = read_host_files(ReadHostFiles(), context)
+    with pytest.raises(ControlError):
+        check_source(source)
+    assert source.files["ha.cf"] == TEXTS["ha.cf"].encode()
+
+
+def test_provisioning_replaces_the_members_of_a_host_that_already_has_the_new_files(context: AdminContext) -> None:
+    edit(context, "ha.cf", "n2", "n4")
+    request = InstallFiles(files=context.read_files(), clear_overrides=True)
+    execute(plan_install(request, context))
+    assert load_at_boot().nodes == ("n1", "n4", "n3")
+    assert not plan_install(request, context).preview.changed
