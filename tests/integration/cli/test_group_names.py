@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 from msgspec.structs import replace
 
@@ -28,7 +28,8 @@ async def test_explanation_and_suggested_commands_use_the_name() -> None:
     engine = owner_node().engine
     config = engine.state.config
     engine.state.config = replace(config, groups=(replace(config.groups[0], title="shop"),))
-    backend = DaemonBackend(engine, *[Mock()] * 9)
+    services = Mock(return_value=Mock(nodes=[], alarms=[]), fetch_statuses=AsyncMock(return_value=[]))
+    backend = DaemonBackend(engine, *[services] * 9)
     repeated = await backend.plan_action(Action(verb="group-move", group="web", node=engine.state.node_name))
     assert repeated.unchanged is not None and repeated.unchanged.code == "already-on-node"
     assert "shop" in repeated.unchanged.text and "web" not in repeated.unchanged.text
