@@ -123,7 +123,7 @@ MAX_REQUEST_BYTES: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, 
 
 
 # Values of `Action.verb` that require the admin role, because they are part of a configuration change or give up data.
-ADMIN_VERBS = ("group-inherit", "drbd-promote")
+ADMIN_VERBS = ("drbd-promote",)
 
 
 def require_role(role: Role, method: str) -> None:

@@ -69,6 +69,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
 def _run(options: argparse.Namespace) -> int:
     try:
         _chdir_to_root(options)
+        os.environ["HBCORE_STATE"] = str(options.state)  # the helper processes read the state file
         if SUCCESSOR_FD_ENV in os.environ:
             return _run_successor(options)
         if RESUME_ENV_VAR not in os.environ and migration_files.is_retired(options.state):
@@ -148,7 +149,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         _accept_edited_ha_cf(store, version)
     return PulseSettings(
         node,
-        replace(checked.config, version=version.ref),
+        replace(checked.config, version=version.ref, overrides=version.overrides),
         checked.keys,
         options.config,
         options.state,

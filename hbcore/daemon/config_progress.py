@@ -17,6 +17,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
 from hbcore.model.group_change import list_resource_keys, list_stops
+from hbcore.model.group_identity import resolve_identities
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, CheckHealth, GroupReport, GroupRunState
 
 APPLY_TIMEOUT_NS = 30 * SECOND
@@ -72,14 +73,16 @@ class ProgressTracker(Struct):
         new = {group.name: group for group in config.groups}
         services = {service for group in old.values() for service in group.services}
         removed_keys = list_resource_keys(item for name in old.keys() - new.keys() for item in old[name].resources)
+        identities = resolve_identities(config.groups, (*state.overrides.all(), *config.overrides))
+        continued = {name for name in new if identities[name] in state.overrides.identities.values()}
         for name in old.keys() | new.keys():
             if name in old and name in new:
                 if list_stops(old[name], new[name]):
                     self._groups.pop(name, None)
                 elif old[name].digest() != new[name].digest():
                     self._groups.setdefault(name, _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=False))
-            elif name in new and (len(old) == len(new) or removed_keys & list_resource_keys(new[name].resources)):
-                self._groups.pop(name, None)  # a group that a change of its first resource has renamed
+            elif name in new and (name in continued or removed_keys & list_resource_keys(new[name].resources)):
+                self._groups.pop(name, None)  # its resources were running under another first resource
             elif name in old or not new[name].exclusive or services.isdisjoint(new[name].services):
                 self._groups[name] = _GroupChange(now_ns + APPLY_TIMEOUT_NS, may_be_down=True)
         self._note_version(config.version.number, now_ns)

@@ -14,7 +14,8 @@ from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import SetLeases, StoredState
-from hbcore.model.heartbeat import NodeReport, Override
+from hbcore.model.heartbeat import NodeReport
+from hbcore.model.override import Override
 
 
 class Checkpoint(Struct, frozen=True):

@@ -176,6 +176,7 @@ class Engine:
             exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )
+        self.state.overrides.configure(config.groups, config.overrides)
         self._restore_groups(stored, records, now_ns, resumed=resumed)
         outages = {report.group for report in snapshot.report.groups if report.in_outage}
         for group in self.state.groups.values():
@@ -232,6 +233,7 @@ class Engine:
         """
         previous = self.state.config
         self.state.config = config
+        self.state.overrides.configure(config.groups, config.overrides)
         self.state.config_sync.digest = config.digest()
         reconcile.configure_groups(self.state, now_ns)
         fencing.on_config_loaded(self.state, previous, now_ns)
@@ -270,6 +272,7 @@ class Engine:
         """Build an engine that makes the same decisions as the one that produced the checkpoint."""
         engine = cls.__new__(cls)
         engine.state = checkpoint.state
+        engine.state.overrides.configure(engine.state.config.groups, ())
         for group in engine.state.groups.values():
             group.lifecycle.log = group.log
         replication.share_replicas(engine.state)

@@ -50,6 +50,7 @@ from hbcore.model.events import (
     WallClockRead,
     WatchdogStatus,
 )
+from hbcore.model.group_identity import IDENTITY_OVERRIDE
 from hbcore.model.heartbeat import AGE_MAX_MS, GroupRunState, OwnershipState
 
 
@@ -165,7 +166,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
     report = event.heartbeat.report
     accepted = state.overrides.receive(report.overrides, state.unix_s(now_ns))
     # Log only overrides set by an operator, not those that a node set automatically.
-    if any(override.by not in state.config.nodes for override in accepted):
+    if any(override.by not in state.config.nodes and override.kind != IDENTITY_OVERRIDE for override in accepted):
         state.log.append(LogEvent("rules-changed", (("node", peer.name),), kind="config"))
     mismatch = any(
         other.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)

@@ -23,7 +23,6 @@ class CommandVerb(StrEnum):
     RESTART = "group-restart"
     MOVE = "group-move"
     UNPIN = "group-unpin"
-    INHERIT = "group-inherit"
     CLEANUP = "cleanup"
     FENCE = "fence"
     FORCE_QUORUM = "force-quorum"
@@ -46,20 +45,18 @@ class Command(Struct, frozen=True):
 
     Attributes:
         scope: The groups affected: "all", "local", "foreign" or "failback", as in heartbeat's hb_takeover.
-        other: For INHERIT, the group's former name, or "" if there is none.
         device: For FENCE, True to use the node's fence device, False if the operator confirms that the node is off.
         also: For IF_OFF, further nodes that fail at the same time.
         resource: For RESTART, the first resource to restart, or "" for the whole group.
         duration_s: For a command that pins groups, when the pins expire; 0 means never.
         ignore_arp: For FENCE without `device`, the confirmation also overrules ARP and NDP replies for the node.
-        restore: For UNDO, the record of the command to undo. For INHERIT, that of the change that removed the group.
+        restore: For UNDO, the record of the command to undo.
     """
 
     verb: CommandVerb
     node: str = ""
     group: str = ""
     scope: str = "all"
-    other: str = ""
     device: bool = False
     also: tuple[str, ...] = ()
     resource: str = ""

@@ -13,6 +13,8 @@ from typing import Literal
 
 from msgspec import Struct, msgpack
 
+from hbcore.model.override import Override
+
 MS = 1_000_000
 SECOND = 1_000_000_000
 NEVER = 1 << 62  # later than any timestamp
@@ -754,6 +756,7 @@ class ClusterConfig(Struct, frozen=True):
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # for display only; the daemon does not pass them to the engine
     version: ConfigVersion = ConfigVersion()  # not part of any digest
     trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
+    overrides: tuple[Override, ...] = ()  # committed with the version (docs/decisions/0061); not part of any digest
 
     @property
     def storage_fenced_nodes(self) -> set[str]:

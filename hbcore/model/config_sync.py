@@ -25,6 +25,7 @@ class NodeVersion(Struct, frozen=True):
     version: ConfigVersion
     proposal: Proposal = Proposal()
     is_witness: bool = False
+    has_same_overrides: bool = True  # as the local node
 
     @property
     def files_digest(self) -> int:
@@ -44,6 +45,11 @@ class SyncStep(Struct, frozen=True):
     version: ConfigVersion
     node: str = ""
     parents: tuple[ConfigVersion, ...] = ()
+
+    @property
+    def is_new_edit(self) -> bool:
+        """True for a proposal, unless one of the newest versions has these contents, and so has matched the groups."""
+        return bool(self.parents) and ConfigVersion(self.parents[0].number, self.version.digest) not in self.parents
 
 
 def is_ancestor(version: ConfigVersion, lineage: Iterable[ConfigVersion]) -> bool:
@@ -85,13 +91,17 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
     for peer in newer:
         if not peer.is_witness:  # unlike a heartbeat, a fetch also brings the author and the edits of ha.cf
             steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
-        if peer.version.digest in (local.version.digest, local.files_digest):
+        # Edited files lack the identities of their groups, which arrive with the overrides.
+        has_files = peer.version.digest == local.files_digest and peer.has_same_overrides
+        if peer.version.digest == local.version.digest or has_files:
             steps.append(SyncStep(SyncAction.ADOPT, peer.version, peer.node))
     nodes = [local, *peers]
     is_unanimous = len(nodes) == node_count and all(_supports(node, local.proposal.digest) for node in nodes)
     # Nobody could fetch a version that only a witness has.
     has_source = not local.is_witness or any(not peer.is_witness and not peer.proposal.digest for peer in peers)
-    if is_unanimous and has_source and not any(step.action is SyncAction.ADOPT for step in steps):
+    # The groups are matched with those of the newest version, so an outdated node leaves the commit to another.
+    is_committed = any(peer.version.digest == local.files_digest for peer in newer)
+    if is_unanimous and has_source and not steps and not is_committed:
         parents = merge_lineages(node.version for node in nodes)
         version = ConfigVersion(parents[0].number + 1, local.proposal.digest)
         steps.append(SyncStep(SyncAction.PROPOSE, version, parents=parents))

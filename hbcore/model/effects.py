@@ -15,7 +15,8 @@ from msgspec import Struct
 
 from hbcore.model.config import GroupDef, Hook, HookEvent, Resource
 from hbcore.model.events import Actor
-from hbcore.model.heartbeat import NodeReport, Override
+from hbcore.model.heartbeat import NodeReport
+from hbcore.model.override import Override
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
 # Logs an event on behalf of a component outside the engine: message code, its arguments, severity.

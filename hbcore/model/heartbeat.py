@@ -16,6 +16,7 @@ from enum import IntEnum, IntFlag, StrEnum
 from msgspec import Struct
 
 from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
+from hbcore.model.override import Override
 
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
@@ -220,39 +221,6 @@ class GroupReport(Struct, frozen=True):
     def failed_earlier(self) -> bool:
         """True if a start failed on the sender, which is willing to retry: its backoff has passed, or it restarted."""
         return self.failed and self.state is GroupRunState.STOPPED
-
-
-class Override(Struct, frozen=True):
-    """A setting that overrides automatic placement, usually made by an operator.
-
-    Heartbeats repeat the overrides until all nodes have the same set. An incarnation identifies one run of hbcored.
-
-        kind      subject  value
-        mode      node     "standby", or "" for online
-        run       group    "stopped", or "" to let it run
-        pin       group    the node that it is pinned to, or ""
-        moved     group    the version of the pin whose move has been completed (see `hbcore.engine.operator.pins`)
-        restart   group    a requested restart and its progress (see `hbcore.engine.operator.restart`)
-        clear     group    each new version clears the group's failures; "confirmed" also vouches for a failed stop
-        forced    node     the incarnation on which quorum is forced
-        off       node     the incarnation that is confirmed to have ended
-        no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
-        fencing   node     the node that is fencing it; nothing starts on it meanwhile
-        no-sbd    node     "on" while the node reports that sbd is not running on it
-        reserved  group    the only node that may start it (see `hbcore.engine.policy.delayed_takeover`)
-        frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
-        maint     node     "on" while the node is in maintenance
-        outdate   volume   a request to outdate a DRBD replica, or its answer (see `hbcore.engine.policy.replication`)
-    """
-
-    kind: str
-    subject: str
-    value: str
-    version: int  # Lamport clock; ties are broken by `value`, then `by`
-    at_s: int = 0  # Unix time when it was set
-    expires_s: int = 0  # Unix time; 0 means never
-    by: str = ""
-    reason: str = ""
 
 
 class InterfaceInfo(Struct, frozen=True):

@@ -30,7 +30,7 @@ NOT_IN_DIGEST = {
     # may differ between nodes
     *("links", "pings", "ping_groups", "logfile", "debugfile", "logfacility", "respawn", "watchdog", "alerts"),
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
-    "version",  # heartbeats carry it separately
+    *("version", "overrides"),  # heartbeats carry them separately
     "accepted_risks",  # must not affect the engine, which compares the digests
     # only record where a setting came from
     *("applied_defaults", "groups.location", "groups.exclusive_reason", "groups.exclusive_source", "fencing.location"),

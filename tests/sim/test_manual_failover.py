@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
-from hbcore.model.heartbeat import MAX_OVERRIDES, Override
+from hbcore.model.heartbeat import MAX_OVERRIDES
+from hbcore.model.override import Override
 from tests.sim.scenarios import random_cluster
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state

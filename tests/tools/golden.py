@@ -48,11 +48,11 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod
+from hbcore.model.override import Override
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.paths import ROOT

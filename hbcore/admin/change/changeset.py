@@ -20,7 +20,7 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import checked_addresses, shared_secrets
+from hbcore.admin.change import checked_addresses, identities, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
@@ -36,7 +36,6 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
 from hbcore.engine.policy.constraints import sort_primaries_first
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import (
@@ -52,10 +51,12 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
-from hbcore.model.group_change import has_same_resources, list_resource_keys
+from hbcore.model.effects import StoredState
+from hbcore.model.group_change import has_same_resources
+from hbcore.model.group_identity import GroupMatch
+from hbcore.model.override import Override
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
 from hbcore.paths import get_config_dir, get_state_dir
 
@@ -89,6 +90,7 @@ class Changeset(Struct, frozen=True):
         lost_number: The number of a newer version that this node has heard of but lacks; 0 if there is none.
         restore: If the change is an undo, the overrides and locations that it restores.
         undo_record: See `StoredVersion.undo_record`.
+        known_predecessors: The `GroupMatch.predecessors` that the command states, and that need no matching.
     """
 
     store: VersionStore
@@ -107,6 +109,7 @@ class Changeset(Struct, frozen=True):
     lost_number: int = 0
     restore: tuple[StateChange, ...] = ()
     undo_record: str = ""
+    known_predecessors: Mapping[str, str] | None = None
 
     @property
     def needs_commit(self) -> bool:
@@ -129,39 +132,19 @@ class Changeset(Struct, frozen=True):
         return any(finding.severity == "error" for result in self.validations.values() for finding in result.findings)
 
     @property
+    def group_match(self) -> GroupMatch:
+        """Which of the new groups continue which of the old ones."""
+        return identities.match_files(self.before, self.after, self.known_predecessors)
+
+    @property
     def removed_groups(self) -> list[str]:
-        """The groups that the new configuration no longer contains."""
-        return sorted(_collect_resource_keys(self.before).keys() - _collect_resource_keys(self.after).keys())
+        """The first resources with which no group begins any longer."""
+        return sorted(parse_draft(self.before).display_names.keys() - parse_draft(self.after).display_names.keys())
 
     @property
     def deleted_groups(self) -> list[str]:
-        """The removed groups that do not continue under another name."""
-        renamed = self.renamed_groups.values()
-        return [name for name in self.removed_groups if name not in renamed]
-
-    @property
-    def renamed_groups(self) -> dict[str, str]:
-        """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
-
-        By default a group is named after its first resource, so changing that resource renames the group. A new name
-        continues the removed one with which it shares the most resources. The rest are paired in order, if their
-        numbers agree.
-        """
-        before = _collect_resource_keys(self.before)
-        after = _collect_resource_keys(self.after)
-        old_names = [name for name in before if name not in after]
-        renamed: dict[str, str] = {}
-        for name, keys in after.items():
-            if name not in before:
-                # Several groups may have the same service, so a tie goes to a name that has no successor yet.
-                scores = {old: (len(before[old] & keys), old not in renamed.values()) for old in old_names}
-                related = [old for old in old_names if before[old] & keys]
-                renamed[name] = max(related, key=scores.__getitem__, default="")
-        unmatched_new = [name for name, old in renamed.items() if not old]
-        unmatched_old = [name for name in old_names if name not in renamed.values()]
-        if len(unmatched_new) == len(unmatched_old):
-            renamed.update(zip(unmatched_new, unmatched_old, strict=True))
-        return renamed
+        """The groups that end with this change."""
+        return sorted(parse_draft(self.before).display_names.keys() - self.group_match.predecessors.values())
 
     @property
     def new_addresses(self) -> list[Address]:
@@ -190,10 +173,11 @@ class Changeset(Struct, frozen=True):
         if rollout is None or self.has_errors:
             return self
         config = parse_draft(self.after)
+        overrides = self._derive_overrides(self.store.read_committed())
+        predecessors = self.group_match.predecessors
+        proposed = ProposedGroups(config.groups, config.auto_failback, predecessors, self.restore, overrides)
         try:
-            effects = rollout.forecast(
-                ProposedGroups(config.groups, config.auto_failback, self.renamed_groups, self.restore)
-            )
+            effects = rollout.forecast(proposed)
         except ControlError as error:
             if error.code in REFUSAL_CODES:
                 raise
@@ -206,15 +190,22 @@ class Changeset(Struct, frozen=True):
             return msgspec.structs.replace(self, validations=validations)
         return msgspec.structs.replace(self, effects=tuple(effects))
 
+    def _derive_overrides(self, head: StoredVersion, author: str = "") -> tuple[Override, ...]:
+        """Return the new version's `overrides`."""
+        if not is_host_config(self.store.config_dir):
+            return head.overrides
+        if self.rollout is None and not head.overrides and node_state.peek(get_state_dir()) == StoredState():
+            return ()  # hbcored has never run here, and must accept the identities of the cluster that it joins
+        return identities.derive_overrides(head, self.after, self.group_match.predecessors, self.restore, author)
+
     def record_changes(self) -> str:
         """Return the `undo_record` for the groups that the change removes or, according to `effects`, moves."""
         before = self.rollout.read_settings() if self.rollout is not None else {}
         removed = self.removed_groups
-        renamed = set(self.renamed_groups.values())
+        deleted = self.deleted_groups
         after = {}
         for (kind, group), setting in before.items():
-            # A renamed group hands its overrides on, and gets them back in the same way.
-            if group not in removed or (group in renamed and kind is not SettingKind.LOCATION):
+            if group not in removed or (group not in deleted and kind is not SettingKind.LOCATION):
                 after[kind, group] = setting
         for effect in self.effects:
             if effect.kind == "move" and not effect.group:
@@ -224,8 +215,9 @@ class Changeset(Struct, frozen=True):
             for change in list_changes(before, after)
             if change.subject not in removed or change.before != change.after
         ]
-        for name, old_name in self.renamed_groups.items():
-            if (SettingKind.LOCATION, old_name) in before:  # its return must not override a move under the new name
+        for name, old_name in self.group_match.predecessors.items():
+            # Its return must not override a later move.
+            if old_name in removed and (SettingKind.LOCATION, old_name) in before:
                 pin = before.get((SettingKind.PIN, old_name), Setting())
                 changes.append(StateChange(SettingKind.PIN, name, pin, pin))
         return encode_record(UndoRecord(tuple(changes)))
@@ -265,8 +257,6 @@ class Changeset(Struct, frozen=True):
             self._write_locally(versions)
             return versions[-1].ref
         self.require_quorum()  # it may have been lost while the operator was reading the draft
-        for name, old_name in self.renamed_groups.items():
-            rollout.inherit_overrides(name, old_name, reason, self.restore)
         rollout.begin_commit()
         remaining = self._list_committers(rollout)
         first_server = remaining[0]
@@ -333,6 +323,7 @@ class Changeset(Struct, frozen=True):
             ha_cf=msgspec.to_builtins(self.ha_cf) if changes_ha_cf else None,
             replay_after=0,
             undo_record=self.undo_record,
+            overrides=self._derive_overrides(head, author),
         )
         return [*versions, version.attach_to(head)]
 
@@ -513,8 +504,6 @@ def prepare(
         _require_common_base(draft, rollout, head)
     if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
         draft = _add_other_versions(draft, head, policy, local_only=local_only)
-        if rollout is None and policy is not EditPolicy.FORCE and not draft.has_errors:
-            _require_no_lost_stop(draft)
     if draft.needs_commit or node_change is not None:
         draft.require_quorum()
     if rollout is None or node_change is not None or draft.has_errors:
@@ -593,21 +582,6 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     return msgspec.structs.replace(draft, lost_number=newest)
 
 
-def _require_no_lost_stop(draft: Changeset) -> None:
-    """Refuse a local change that renames a group that is stopped or in maintenance, because the group would start.
-
-    Only a rollout carries overrides over to the new name. A stop for the shutdown of the cluster is meant to end.
-    """
-    held = {
-        override.subject
-        for override in node_state.peek(get_state_dir()).overrides
-        if override.kind in ("run", FROZEN_OVERRIDE) and override.value and override.reason != SUSPENSION_REASON
-    }
-    for name, old_name in draft.renamed_groups.items():
-        if old_name in held:
-            raise ControlError("change-would-start", group=old_name, name=name)
-
-
 def _require_same_members(store: VersionStore, after: FileContents, *, is_forced: bool) -> None:
     """Refuse other members or roles. The node list can be forced on a stopped node, for example to rename the nodes."""
     if not is_forced or service.find_pid():
@@ -669,8 +643,3 @@ def get_invoking_user() -> str:
 
 def _find_exclusive_groups(config: ClusterConfig) -> set[str]:
     return {group.name for group in config.groups if group.exclusive}
-
-
-def _collect_resource_keys(files: FileContents) -> dict[str, set[int]]:
-    """Return the `list_resource_keys` of each group, by its name."""
-    return {group.name: list_resource_keys(group.resources) for group in parse_draft(files).groups}

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, dependent_storage
+from hbcore.admin.change import changeset, dependent_storage, identities
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -37,6 +37,7 @@ def plan_file_change(
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
     restore: tuple[StateChange, ...] = (),
+    predecessors: Mapping[str, str] | None = None,
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
@@ -48,13 +49,14 @@ def plan_file_change(
         edited: See `Changeset.edited`.
         policy: See `changeset.prepare`.
         restore: See `Changeset.restore`.
+        predecessors: See `Changeset.known_predecessors`.
 
     Raises:
-        ControlError: See `changeset.prepare` and `dependent_storage.require_kept`.
+        ControlError: The groups match ambiguously. See also `changeset.prepare` and `dependent_storage.require_kept`.
     """
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
-        return changeset.prepare(
+        prepared = changeset.prepare(
             context.config_dir,
             context.store,
             before,
@@ -64,13 +66,16 @@ def plan_file_change(
             edited=edited,
             policy=policy,
         )
+        return msgspec.structs.replace(prepared, restore=restore, known_predecessors=predecessors)
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft)]
         return add_adoption(plan, context, draft).add_findings(findings)
 
-    draft = msgspec.structs.replace(prepare(after, ha_cf), restore=restore)
+    draft = prepare(after, ha_cf)
     if not draft.has_errors:
+        if conflict := identities.describe_conflict(draft.group_match):
+            raise ControlError.from_message(conflict)
         dependent_storage.require_kept(parse_draft(before), parse_draft(after))
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
         probe = pool.submit(_check_new_addresses, draft, context)
@@ -85,7 +90,7 @@ def plan_file_change(
     editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
     edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
     first_step = prepare(apply_settings(after, editor), msgspec.structs.replace(ha_cf or HaCfChange(), edits=edits))
-    first_step = msgspec.structs.replace(first_step, restore=restore, undo_record=draft.undo_record)
+    first_step = msgspec.structs.replace(first_step, undo_record=draft.undo_record)
     timers = {"keepalive": format_time(timing.keepalive_ns), "deadtime": format_time(timing.deadtime_ns)}
     if first_step.has_errors:
         findings = (finding for result in first_step.validations.values() for finding in result.findings)

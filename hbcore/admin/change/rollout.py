@@ -178,27 +178,6 @@ class Rollout:
                 raise ControlError.from_message(refusal)
             time.sleep(5 * POLL_INTERVAL_S)
 
-    def inherit_overrides(self, group: str, old_name: str, reason: str, restore: Sequence[StateChange] = ()) -> None:
-        """Carry a group's operator overrides (stopped, or pinned to a node) over from `old_name` to its new name.
-
-        Overrides left from an earlier group called `group` are cleared, unless an undo is to `restore` them. `old_name`
-        is "" for a new group. Call this before the configuration contains `group`.
-        """
-        record = UndoRecord(tuple(change for change in restore if change.subject == group))
-        action = Action(
-            verb="group-inherit", group=group, resource=old_name, reason=reason, undo_id=encode_record(record)
-        )
-        outcome = local_daemon.call(lambda client: client.execute_action(action))
-        if (refusal := outcome.plan.refusal) is not None:
-            if refusal.code not in ("nothing-to-inherit", "group-still-exists", "unknown-verb"):
-                raise ControlError.from_message(refusal)
-            return
-        result = local_daemon.call(
-            lambda client: client.wait_settled(outcome.command_id, REQUEST_TIMEOUT_S), timeout_s=2 * REQUEST_TIMEOUT_S
-        )
-        if not result.ok:
-            raise ControlError.from_message(result.messages[0])
-
     def forecast(self, proposed: ProposedGroups) -> list[PlannedEffect]:
         """Return the stops, moves and starts that loading these groups would cause, as the local daemon predicts.
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.change import checked_addresses, ha_cf_change, shared_secrets
+from hbcore.admin.change import checked_addresses, ha_cf_change, identities, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
@@ -40,6 +40,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
 from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
+from hbcore.model.override import Override
 from hbcore.tunnel.protocol import node_socket_path
 
 
@@ -68,6 +69,7 @@ def version_to_api(version: StoredVersion, *, with_files: bool = False) -> Confi
         ha_cf=ha_cf,
         incomplete=bool(version.replay_after),
         undo_record=version.undo_record if with_files else "",
+        overrides=msgspec.json.encode(version.overrides) if with_files else b"",
     )
 
 
@@ -98,6 +100,7 @@ def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> 
         nodes=msgspec.to_builtins(version.nodes),
         ha_cf=msgspec.to_builtins(version.ha_cf),
         undo_record=version.undo_record,
+        overrides=msgspec.json.decode(version.overrides or b"[]", type=tuple[Override, ...]),
     )
 
 
@@ -238,6 +241,9 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     version = head.derive(files, time.time(), step.version.number, step.parents)
     if step.action is SyncAction.ADOPT:
         version = replace(version, replay_after=head.replay_after or head.number)
+    elif step.is_new_edit:
+        predecessors = identities.match_files(head.files, files).predecessors
+        version = replace(version, overrides=identities.derive_overrides(head, files, predecessors))
     store.commit([version], ha_cf.expected, old_ha_cf=ha_cf.data)
 
 
@@ -311,7 +317,7 @@ def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> li
     for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
         loaded = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, version))
         if loaded.config is not None:
-            configs.append(replace(loaded.config, version=version.ref))
+            configs.append(replace(loaded.config, version=version.ref, overrides=version.overrides))
         elif version is head:
             _require_valid(map(problem_to_api, loaded.problems))
     return configs
@@ -334,6 +340,7 @@ def _inspect_edits(
     edited_groups = list_edited_groups(parse_draft(committed).groups, draft.groups)
     error = _describe_problem(members.check_files(store, files))
     error = error or _find_error(validate_files(store.config_dir, files).findings)
+    error = error or identities.describe_conflict(identities.match_files(committed, files))
     return EditedFiles(
         digest=compute_wire_digest(files),
         draft=draft,

@@ -83,7 +83,12 @@ class GroupFileEditor:
         if files.yaml != self._original.yaml:
             after["hbcore.yaml"] = encode_text(files.yaml)
         errors = unfenced_disks.find_errors(parse_draft(self._before), parse_draft(after))
-        plan = plan_file_change(self._context, self._before, after).add_findings([*errors, *self.notes])
+        old_names = [group.name for group in parse_draft(self._before).groups]
+        names = [group.name for group in parse_draft(after).groups]
+        # A request either adds or deletes a group, or else edits the lines in place.
+        predecessors = dict(zip(names, old_names, strict=True)) if len(names) == len(old_names) else None
+        plan = plan_file_change(self._context, self._before, after, predecessors=predecessors)
+        plan = plan.add_findings([*errors, *self.notes])
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return replace(plan, preview=replace(plan.preview, files=diffs))
 

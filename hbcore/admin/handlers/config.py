@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.change import ha_cf_change, manual_edits
+from hbcore.admin.change import ha_cf_change, identities, manual_edits
 from hbcore.admin.change.changeset import EditPolicy
 from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change, plan_cib_undo
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
@@ -209,11 +209,12 @@ def _plan_version(
     target = _get_version(context, number)
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
+    predecessors = identities.find_predecessors(context.store.read_committed(), target)
     if not reverted:
-        return plan_file_change(context, current, after, restore=restore)
+        return plan_file_change(context, current, after, restore=restore, predecessors=predecessors)
     change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])
     after |= ha_cf_change.edit_local_file(context.store, get_local_node_name(), None, change)
-    return plan_file_change(context, current, after, ha_cf=change, restore=restore)
+    return plan_file_change(context, current, after, ha_cf=change, restore=restore, predecessors=predecessors)
 
 
 # -- Settings ----------------------------------------------------------------------------------------------------------

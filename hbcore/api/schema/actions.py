@@ -116,7 +116,6 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "maintenance-on", "maintenance-off": Begin or end the maintenance of `node`, `group` or else the cluster.
             "undo": Restore the overrides and placement that the action with `undo_id` has changed.
             "acknowledge": Record that an operator has seen `alarm`.
-            "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.
             "if-off": Forecast the failure of `node`. Preview only.
             "shutdown": Forecast stopping hbcored on the responding node. Preview only.
         scope: The groups affected by "standby" and "takeover", as in heartbeat's hb_standby and hb_takeover: "all",
@@ -130,11 +129,11 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             effect with Pacemaker, which does not probe.
         tool: The name of the client program. Defaults to the one given in "hello".
         resource: For "cleanup", a resource of `group`, and for "group-restart", the first resource to restart; null
-            for all. For "group-inherit", the group's former name.
+            for all.
         duration_s: For a command that pins or bans groups, the time after which that ends; 0 for until it is cleared.
         also: For "if-off", further nodes that fail at the same time.
         alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.
-        undo_id: For "undo", an `ActionPlan.undo_id`. For "group-inherit", the overrides that the group had earlier.
+        undo_id: For "undo", an `ActionPlan.undo_id`.
     """
 
     verb: str

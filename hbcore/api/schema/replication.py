@@ -79,6 +79,8 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
         ha_cf: Its other changes to ha.cf; null if there are none. Empty in the result of "versions".
         undo_record: The overrides and placement that it changed, in an internal format; "" if it cannot be undone.
             Empty in the result of "versions".
+        overrides: The identities of its groups, and what an undo restores, in an internal format. Empty in the result
+            of "versions".
     """
 
     id: str
@@ -94,6 +96,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     nodes: NodeChange | None = None
     ha_cf: HaCfChange | None = None
     undo_record: Annotated[str, msgspec.Meta(max_length=MAX_UNDO_ID_CHARS)] = ""
+    overrides: Annotated[bytes, msgspec.Meta(max_length=256 * 1024)] = b""
 
 
 class ConfigVersionsParams(ApiStruct, frozen=True, kw_only=True):

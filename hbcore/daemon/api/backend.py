@@ -319,9 +319,6 @@ class DaemonBackend:
         if action.generation is not None and action.generation != self._engine.generation:
             stale = msgspec.structs.replace(api_plan, refusal=make_message("state-changed"))
             return ActionResponse(accepted=False, plan=stale)
-        if plan.command.verb is CommandVerb.INHERIT and (old := self._engine.state.groups.get(plan.command.other)):
-            # The event is about the group's future ID.
-            self._event_log.display_names[plan.command.group] = old.definition.title or plan.command.group
         self._last_ticket += 1
         self._step(events.CommandReceived(self._last_ticket, plan, _to_engine_actor(action, actor)))
         return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
@@ -419,8 +416,6 @@ class DaemonBackend:
             return error.message
         if command.verb is CommandVerb.UNDO:
             return Command(command.verb, restore=restore)
-        if command.verb is CommandVerb.INHERIT:
-            return replace(command, other=action.resource or "", restore=restore)
         if command.group not in self._engine.state.groups:  # it may be a display name
             ids = {group.display_name: group.name for group in config.groups}
             command = replace(command, group=ids.get(command.group, command.group))

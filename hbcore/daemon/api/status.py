@@ -496,7 +496,9 @@ def _build_overrides(state: EngineState) -> Iterator[StateOverride]:
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
     subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
     kinds = {NODE_MAINTENANCE_OVERRIDE: "maintenance", FROZEN_OVERRIDE: "group-maintenance"}
-    for override in state.overrides.all():
+    stops = filter(None, (state.overrides.get("run", name) for name in sorted(state.overrides.identities)))
+    others = (override for override in state.overrides.all() if override.kind in ("mode", *kinds))
+    for override in (*others, *stops):
         kind = override.value and kinds.get(override.kind, override.value)
         if override.subject in subjects.get(kind, ()):
             yield StateOverride(

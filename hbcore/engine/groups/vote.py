@@ -11,7 +11,7 @@ from collections.abc import Container
 
 from msgspec import Struct
 
-from hbcore.model.heartbeat import Override
+from hbcore.model.override import Override
 
 NOBODY = ""
 

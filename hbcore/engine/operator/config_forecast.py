@@ -20,7 +20,7 @@ from hbcore.engine.groups.group import Group, strip_check_locations
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
-from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy import clearance, eligibility, reconfiguration
 from hbcore.engine.policy.constraints import ConstraintIndex
@@ -31,24 +31,34 @@ from hbcore.model.config import GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.override import Override
 from hbcore.model.undo import StateChange
 
 # See `forecast_change`.
-REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start", "undo-changed", "cannot-move")
+REFUSAL_CODES = (
+    "group-in-maintenance",
+    "change-needs-nodes",
+    "change-cannot-start",
+    "undo-changed",
+    "cannot-move",
+    "too-many-overrides",
+)
 
 
 class ProposedGroups(Struct, frozen=True):
     """The part of a new configuration that determines placement.
 
     Attributes:
-        renamed: The previous name of each renamed group, by its new name.
+        predecessors: See `hbcore.model.group_identity.GroupMatch`.
         restore: If the change is an undo, the overrides and locations that it restores.
+        overrides: See `ClusterConfig.overrides`.
     """
 
     groups: tuple[GroupDef, ...]
     auto_failback: bool
-    renamed: dict[str, str] = {}
+    predecessors: dict[str, str] = {}
     restore: tuple[StateChange, ...] = ()
+    overrides: tuple[Override, ...] = ()
 
     def fits(self, state: EngineState) -> bool:
         """True if the definitions refer only to each other and to the current nodes, as the forecasts require."""
@@ -70,10 +80,12 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
     _require_return_nodes(state, future, proposed.restore, now_ns)
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     before = place_groups(state, now_ns)
+    successors = {old: new for new, old in proposed.predecessors.items()}  # groups may exchange their addresses
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
     for name, target in place_groups(future, now_ns).items():
         group, source = future.groups[name], current.get(name, "")
-        if name not in current and future.is_enabled(name):
+        was_enabled = name in current and (source or state.is_enabled(name))
+        if future.is_enabled(name) and not was_enabled:
             steps.append(_forecast_start(group, target))
         elif not source:
             if group.definition.ordered_primary and target and not before.get(name):
@@ -82,12 +94,13 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         elif target == before[name]:  # a move that is due in any case is no effect of the change
             target = source
         elif not target:
-            steps.append(PlanStep("stop", name, source))
+            steps.append(PlanStep("stop", successors.get(name, name), source))
         elif target != source:
             is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
-        steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
+        if future.is_enabled(name):
+            steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
     for name in current:
         if _interrupts_services(state.groups[name], future):
             planned = {step.subject for step in steps if not step.group}
@@ -147,12 +160,12 @@ def _forecast_resources(
     state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
 ) -> Iterator[PlanStep]:
     """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
-    old = state.groups[new.name].definition if new.name in current else None
+    old = state.groups[new.name].definition if current.get(new.name) else None
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())
     sources = _find_sources(state, proposed, current)
     moved = [resource for resource in added if get_kind(resource) in sources]
-    is_running = bool(old or moved or current.get(proposed.renamed.get(new.name, "")))
+    is_running = bool(old or moved or current.get(proposed.predecessors.get(new.name, "")))
     nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
     if nodes and _needs_all_servers(state, new, proposed):
         if is_running:
@@ -207,13 +220,11 @@ def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:
 def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) -> EngineState:
     """Return a state in which all nodes have loaded the definitions. It shares parts with `state`: do not step it."""
     groups = {definition.name: _assume_definition(state, definition, now_ns) for definition in proposed.groups}
-    overrides = OverrideSet(state.overrides.all())
-    for name in groups.keys() - state.groups.keys():
-        command = Command(
-            CommandVerb.INHERIT, group=name, other=proposed.renamed.get(name, ""), restore=proposed.restore
-        )
-        plan = planner.plan_command(state, command, now_ns)
-        planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
+    overrides = state.overrides.copy()
+    overrides.configure(proposed.groups, proposed.overrides)
+    stored = {(item.kind, item.subject) for item in overrides.all()}
+    if any((item.kind, item.subject) not in stored for item in proposed.overrides):
+        raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
     returns = tuple(change for change in undo.list_returns(proposed.restore) if change.subject in state.groups)
     plan = CommandPlan(Command(CommandVerb.UNDO), returns=returns)
     planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)

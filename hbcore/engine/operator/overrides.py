@@ -11,14 +11,19 @@ from collections.abc import Iterable
 
 import msgspec
 
-from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
+from hbcore.model.config import GroupDef
+from hbcore.model.group_identity import IDENTITY_OVERRIDE, resolve_identities
+from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, is_valid_name
+from hbcore.model.override import Override
 
-MAX_STORED_OVERRIDES = 8 * MAX_GROUPS  # every kind for every group, and room for those of the nodes
+MAX_STORED_OVERRIDES = 16 * MAX_GROUPS  # every kind for every group, and room for nodes and deleted groups
 # A new value skips this many versions of the one that it replaces. A node that has missed it can still amend the old
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2
 FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
 RESERVED_OVERRIDE = "reserved"  # see hbcore.engine.policy.delayed_takeover
+# These belong to a group's identity. A maintenance, cleanup or restart concerns the resources that run under its name.
+GROUP_KINDS = frozenset({"run", "pin", "moved", RESERVED_OVERRIDE})
 _MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
 _VERSIONS_PER_SECOND = 1000
 
@@ -48,6 +53,12 @@ class OverrideSet:
 
     An override is removed by setting its value to "". The entry remains as a tombstone, so that the removal is
     replicated like any other change.
+
+    The GROUP_KINDS are stored and replicated under the group's identity (docs/decisions/0061). That is their subject
+    in the constructor, `configure`, `all`, `receive` and `select_batch`. The other methods use `GroupDef.name`.
+
+    Attributes:
+        identities: The identity of each configured group, by name.
     """
 
     def __init__(self, overrides: Iterable[Override] = ()) -> None:
@@ -55,6 +66,29 @@ class OverrideSet:
             (override.kind, override.subject): override for override in overrides if is_valid_name(override.subject)
         }
         self._digest: int | None = None
+        self._groups: tuple[GroupDef, ...] = ()
+        self.identities: dict[str, str] = {}
+
+    def configure(self, groups: tuple[GroupDef, ...], committed: Iterable[Override]) -> None:
+        """Switch to the groups of a version, and merge the overrides that were committed with it."""
+        self._groups = groups
+        self._merge_stored(committed)
+        self.identities = resolve_identities(groups, self._overrides.values())
+
+    def copy(self) -> OverrideSet:
+        """Return a set for the same groups that can be changed independently."""
+        other = OverrideSet(self._overrides.values())
+        other._groups = self._groups
+        other.identities = self.identities
+        return other
+
+    def _resolve_subject(self, kind: str, subject: str) -> str:
+        if kind not in GROUP_KINDS:
+            return subject
+        if subject in self.identities:
+            return self.identities[subject]
+        # What still runs under a group's former first resource must not alter that group's overrides.
+        return f"~{subject}"[:MAX_NAME] if subject in self.identities.values() else subject
 
     def all(self) -> tuple[Override, ...]:
         """Return all overrides, including tombstones, sorted by kind and subject."""
@@ -66,11 +100,14 @@ class OverrideSet:
         return max((override.version for override in self._overrides.values()), default=0)
 
     def get(self, kind: str, subject: str) -> Override | None:
-        return self._overrides.get((kind, subject))
+        override = self._overrides.get((kind, self._resolve_subject(kind, subject)))
+        if override is None or override.subject == subject:
+            return override
+        return msgspec.structs.replace(override, subject=subject)
 
     def value(self, kind: str, subject: str) -> str:
         """Return the current value of an override, or "" if it is not set."""
-        override = self._overrides.get((kind, subject))
+        override = self._overrides.get((kind, self._resolve_subject(kind, subject)))
         return override.value if override is not None else ""
 
     def expire(self, now_s: int, by: str) -> None:
@@ -84,13 +121,13 @@ class OverrideSet:
         """
         for override in self.all():
             if override.value and override.expires_s and now_s >= override.expires_s:
-                self.withdraw(override.kind, override.subject, now_s=now_s, by=by)
+                self._merge_stored([_make_tombstone(override, now_s, by)])
 
     def withdraw(self, kind: str, subject: str, *, now_s: int, by: str) -> None:
         """Remove an override that has become obsolete, without outranking a newer one that this node has missed."""
         current = self.get(kind, subject)
         if current is not None and current.value:
-            self.merge([Override(kind, subject, "", current.version + 1, now_s, by=by[:MAX_NAME])])
+            self.merge([_make_tombstone(current, now_s, by)])
 
     def put(
         self, kind: str, subject: str, value: str, *, now_s: int, by: str = "", reason: str = "", expires_s: int = 0
@@ -109,6 +146,7 @@ class OverrideSet:
         if current is None and not value:
             return False
         version = self._next_version(kind, subject, value, now_s)
+        subject = self._resolve_subject(kind, subject)
         override = Override(kind, subject, value, version, now_s, expires_s, by[:64], reason[:MAX_REASON])
         self._overrides[kind, subject] = override
         self._digest = None
@@ -133,8 +171,9 @@ class OverrideSet:
         A removal made in this way never outranks a command from a node that had seen the override, however late the
         removal is replicated.
         """
-        current = self._overrides[kind, subject]
-        self.merge([msgspec.structs.replace(current, value=value, version=current.version + 1, by=by or current.by)])
+        current = self._overrides[kind, self._resolve_subject(kind, subject)]
+        amended = msgspec.structs.replace(current, value=value, version=current.version + 1, by=by or current.by)
+        self._merge_stored([amended])
 
     def receive(self, overrides: Iterable[Override], now_s: int) -> list[Override]:
         """Like `merge`, for a peer's overrides, but ignore versions that only a forger can have reached.
@@ -143,7 +182,7 @@ class OverrideSet:
         rises with the Unix time `now_s`, so there is soon room above any version that was accepted.
         """
         limit = _MAX_GENUINE_VERSION + _VERSIONS_PER_SECOND * max(0, now_s)
-        return self.merge(override for override in overrides if override.version <= limit)
+        return self._merge_stored(override for override in overrides if override.version <= limit)
 
     def merge(self, overrides: Iterable[Override]) -> list[Override]:
         """Merge overrides into the set and return those that were new or replaced a local one.
@@ -151,6 +190,11 @@ class OverrideSet:
         Subjects that exist only in the peer's configuration are accepted too; otherwise the sets would never converge.
         New keys are dropped once the set has MAX_STORED_OVERRIDES entries.
         """
+        return self._merge_stored(
+            msgspec.structs.replace(item, subject=self._resolve_subject(item.kind, item.subject)) for item in overrides
+        )
+
+    def _merge_stored(self, overrides: Iterable[Override]) -> list[Override]:
         accepted = []
         for override in overrides:
             key = (override.kind, override.subject)
@@ -164,6 +208,8 @@ class OverrideSet:
             self._overrides[key] = override
             self._digest = None
             accepted.append(override)
+        if any(override.kind == IDENTITY_OVERRIDE for override in accepted):
+            self.identities = resolve_identities(self._groups, self._overrides.values())
         return accepted
 
     def digest(self) -> int:
@@ -183,6 +229,10 @@ class OverrideSet:
             return overrides
         start = batch_number * MAX_OVERRIDES % len(overrides)
         return (overrides + overrides)[start : start + MAX_OVERRIDES]
+
+
+def _make_tombstone(override: Override, now_s: int, by: str) -> Override:
+    return Override(override.kind, override.subject, "", override.version + 1, now_s, by=by[:MAX_NAME])
 
 
 def _merge_priority(override: Override) -> tuple[int, str, str]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.model.heartbeat import Override
+from hbcore.model.override import Override
 
 PIN_OVERRIDE, MOVED_OVERRIDE = "pin", "moved"
 # The authors that mark a temporary pin. After the second, the group's automatic failback is suspended.
@@ -62,7 +62,10 @@ def begin_return(overrides: OverrideSet, group: str, node: str, *, now_s: int, h
 
 def complete_move(overrides: OverrideSet, pin: Override, now_s: int) -> None:
     """Turn a pin into a preference."""
-    _put_moved(overrides, pin.subject, pin.value, pin.version, pin, now_s)
+    version = str(pin.version)
+    overrides.put(
+        MOVED_OVERRIDE, pin.subject, version, now_s=now_s, by=pin.value, reason=pin.reason, expires_s=pin.expires_s
+    )
 
 
 def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> None:
@@ -78,21 +81,3 @@ def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> N
     restored = replace(earlier, kind=PIN_OVERRIDE, value=earlier.by, version=pin.version + 1, at_s=now_s, by=by)
     overrides.merge([restored])
     overrides.amend(MOVED_OVERRIDE, group, str(restored.version))
-
-
-def inherit_progress(overrides: OverrideSet, group: str, old_name: str, *, now_s: int, by: str) -> None:
-    """Make the pin that a renamed group has inherited a pending move only if it was one under `old_name`."""
-    pin, moved = overrides.get(PIN_OVERRIDE, group), overrides.get(MOVED_OVERRIDE, old_name)
-    if pin is None or not pin.value:
-        return
-    if moved is None or not moved.value:
-        overrides.put(MOVED_OVERRIDE, group, "", now_s=now_s, by=by)
-        return
-    # The temporary pin of an undo is not inherited, so neither is its move.
-    is_pending = is_move_pending(overrides, old_name) and not is_returning(overrides, old_name)
-    _put_moved(overrides, group, moved.by, 0 if is_pending else pin.version, moved, now_s)
-
-
-def _put_moved(overrides: OverrideSet, group: str, node: str, version: int, source: Override, now_s: int) -> None:
-    reason, expires_s = source.reason, source.expires_s
-    overrides.put(MOVED_OVERRIDE, group, str(version), now_s=now_s, by=node, reason=reason, expires_s=expires_s)

@@ -29,7 +29,6 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import (
     FROZEN_OVERRIDE,
-    MAX_STORED_OVERRIDES,
     NODE_MAINTENANCE_OVERRIDE,
     OverrideSet,
 )
@@ -59,7 +58,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, is_valid_name
+from hbcore.model.heartbeat import CheckHealth, GroupRunState
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
@@ -83,7 +82,6 @@ SELF_CONTAINED_VERBS = (
     CommandVerb.IF_OFF,
     CommandVerb.FENCE,
     CommandVerb.FORCE_QUORUM,
-    CommandVerb.INHERIT,
     CommandVerb.RESTART,
     *MAINTENANCE_VERBS,
 )
@@ -158,8 +156,6 @@ def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: s
             pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
         else:
             overrides.put(kind, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
-    if plan.command.verb is CommandVerb.INHERIT and plan.overrides:
-        pins.inherit_progress(overrides, plan.command.group, plan.command.other, now_s=now_s, by=by)
     for change in plan.returns:
         pins.begin_return(overrides, change.subject, change.before.value, now_s=now_s, held=change.before.held)
 
@@ -1191,37 +1187,6 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     )
 
 
-def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Prepare the overrides for a group name that is about to be added to the configuration.
-
-    Any stop or pin left by an earlier group of that name is removed. If the group is being renamed from
-    `command.other`, it inherits the stop and pin of its old name. If an undo adds it, it gets its earlier overrides
-    and starts on its earlier node.
-    """
-    if command.group in state.groups:
-        raise CommandRefusedError("group-still-exists", group=command.group)
-    if not is_valid_name(command.group):
-        raise CommandRefusedError("bad-group-name", group=command.group[:MAX_NAME])
-    if len(state.overrides.all()) >= MAX_STORED_OVERRIDES:
-        raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
-    overrides = []
-    progress_differs = len({pins.is_move_pending(state.overrides, name) for name in (command.group, command.other)}) > 1
-    for kind in ("run", "pin"):
-        inherited = state.overrides.get(kind, command.other)
-        if kind == "pin":
-            inherited = pins.get_lasting_pin(state.overrides, command.other)
-        value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
-        if value != state.overrides.value(kind, command.group) or (kind == "pin" and progress_differs):
-            overrides.append((kind, command.group, value, expires_s))
-    changes = [item for item in command.restore if item.subject == command.group and undo.is_valid(state, item)]
-    overrides += undo.list_overrides(changes, state.unix_s(now_ns))
-    returns = undo.list_returns(changes)
-    if not overrides and not returns:
-        raise CommandRefusedError("nothing-to-inherit", group=command.group)
-    latest = {override[0]: override for override in overrides}
-    return CommandPlan(command, level=1, overrides=tuple(latest.values()), returns=returns)
-
-
 # -- Undo --------------------------------------------------------------------------------------------------------------
 
 
@@ -1232,7 +1197,7 @@ def read_settings(state: EngineState, now_ns: int) -> Settings:
 
 def _assume_executed(state: EngineState, plan: CommandPlan, now_ns: int) -> EngineState:
     """Return a state with the plan's overrides. It shares all other parts with `state`: do not step it."""
-    overrides = OverrideSet(state.overrides.all())
+    overrides = state.overrides.copy()
     apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
     return dataclasses.replace(state, overrides=overrides)
 
@@ -1413,7 +1378,6 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.STOP: _plan_group_stop,
     CommandVerb.RESTART: _plan_group_restart,
     CommandVerb.UNPIN: _plan_unpin,
-    CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_cleanup,
     CommandVerb.FENCE: _plan_fence,
     CommandVerb.FORCE_QUORUM: _plan_force_quorum,

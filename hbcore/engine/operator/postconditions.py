@@ -101,7 +101,7 @@ def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Ite
     names.update(subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE)
     if plan.command.verb is CommandVerb.UNDO:
         names.update(change.subject for change in plan.command.restore if change.kind not in undo.NODE_KINDS)
-    if plan.command.group and plan.command.verb is not CommandVerb.INHERIT:
+    if plan.command.group:
         names.add(plan.command.group)
     removed = names - state.groups.keys()
     if removed and plan.command.verb is not CommandVerb.MAINTENANCE_OFF:  # its checks cover removed groups
@@ -474,7 +474,6 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.UNPIN: (_check_planned_locations,),
     CommandVerb.CLEANUP: (_check_replica_eligible, _check_planned_locations, _check_group_recovered),
-    CommandVerb.INHERIT: (),  # its overrides are its whole effect
     CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
     CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
     CommandVerb.DRBD_PROMOTE: (_check_planned_locations,),

@@ -38,8 +38,7 @@ def is_undoable(plan: CommandPlan) -> bool:
     if plan.command.verb is CommandVerb.START and started - {plan.command.group}:
         return False  # the groups that were waiting for this one would go on running without it
     kinds = {kind for kind, _, _, _ in plan.overrides}
-    is_internal = plan.command.verb in (CommandVerb.INHERIT, CommandVerb.UNDO)
-    return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and not is_internal
+    return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and plan.command.verb is not CommandVerb.UNDO
 
 
 def read_settings(state: EngineState, locations: Mapping[str, str]) -> dict[SettingKey, Setting]:

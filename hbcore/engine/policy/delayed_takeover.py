@@ -24,7 +24,8 @@ from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from hbcore.model.heartbeat import GroupReport, GroupRunState, Override, OwnershipState
+from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.override import Override
 
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
 CONFIRM_LOSS_DEADTIMES = 2

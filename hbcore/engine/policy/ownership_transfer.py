@@ -86,7 +86,7 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
         _confirm_ownership(state, group, report)
         if group.is_owner and group.phase is GroupPhase.CLAIMING:  # the claim is no longer needed
             lifecycle.return_to_idle_or_found(now_ns)
-    if _is_unowned(state, group, inputs) and not state.is_preferred(group):
+    if _is_unowned(state, group, inputs) and state.failback_node(group) != state.node_name:
         release_ownership(state, group, now_ns)
     if group.is_owner and ownership.contested and inputs.peer is PeerState.TWO_WAY and not inputs.peer_holds:
         ownership.set_contested(False)

@@ -25,19 +25,15 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
     for name, peer in state.peers.items():
         report = peer.report
         if name in live and report.config_version.number:
-            nodes.append(NodeVersion(name, report.config_version, report.proposal, name in state.config.witnesses))
+            is_witness = name in state.config.witnesses
+            has_same_overrides = report.overrides_digest == state.overrides.digest()
+            nodes.append(NodeVersion(name, report.config_version, report.proposal, is_witness, has_same_overrides))
     return nodes
 
 
 def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance.
-
-    It is also true if the change may rename a stopped group, because only a command carries the stop over.
-    """
+    """True if a change would stop or lock out an exclusive resource here, or alter a group in maintenance."""
     definitions = {group.name: group for group in proposed.groups}
-    names = {group.name for group in state.config.groups}
-    if definitions.keys() - names and not all(map(state.is_enabled, names - definitions.keys())):
-        return True
     locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
     for name, group in state.groups.items():
         is_at_risk = group.exclusive and not group.lifecycle.stopped

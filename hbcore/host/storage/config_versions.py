@@ -28,6 +28,7 @@ from msgspec.structs import replace
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import derive_lineage, is_ancestor
+from hbcore.model.override import Override
 from hbcore.redact import mask_config_line
 
 LDIRECTORD_CF = "ldirectord.cf"
@@ -70,6 +71,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         replay_after: If the version was learned from heartbeats, which carry no edits of ha.cf: the number of the last
             version whose edits this node has made. Otherwise 0.
         undo_record: The overrides and placement that it changed (`hbcore.api.undo_id`); "" if it cannot be undone.
+        overrides: The identities of its groups, and the overrides that an undo restores (docs/decisions/0061).
     """
 
     number: int
@@ -85,6 +87,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
     parent_number: int = 0
     replay_after: int = 0
     undo_record: str = ""
+    overrides: tuple[Override, ...] = ()
 
     @property
     def ref(self) -> ConfigVersion:
@@ -120,6 +123,7 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
             files={name: files.get(name) for name in VERSIONED_FILES},
             parent_number=self.number,
             replay_after=self.replay_after,
+            overrides=self.overrides,
         )
 
     def attach_to(self, previous: StoredVersion) -> StoredVersion:

@@ -33,11 +33,11 @@ from hbcore.model.heartbeat import (
     GroupRunState,
     InterfaceInfo,
     NodeReport,
-    Override,
     OwnershipState,
     Proposal,
     is_valid_name,
 )
+from hbcore.model.override import Override
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
 MAX_RELEASE_CHARS = 24
@@ -108,6 +108,7 @@ class _WireOverrideKind(StrEnum):
     NODE_MAINTENANCE = "maint"
     OUTDATE = "outdate"
     NO_SBD = "no-sbd"
+    IDENTITY = "identity"
 
 
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""

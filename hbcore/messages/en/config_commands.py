@@ -154,9 +154,9 @@ MESSAGES: dict[str, str] = {
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
-    "change-would-start": "Nothing was written: {group} is stopped or in maintenance, and would start as {name}. Make "
-    "this change while hbcored runs, without --local. To let the group start, edit the files and run `hbctl config "
-    "apply --local --force`.",
+    "change-group-ambiguous": "haresources:{line}: the group that begins with {resource} was {previous}, but the names "
+    "in hbcore.yaml suggest another group. Change only one group's name or first resource, run `hbctl config apply`, "
+    "and then make the other change.",
     "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
     "version-withheld": "{node} does not send version {number} to a witness, because it contains a secret or names "
     "no witness. Run `hbctl config check` there.",

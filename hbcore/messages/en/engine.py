@@ -130,7 +130,6 @@ MESSAGES: dict[str, str] = {
     "asked-group-restart": "restart requested for {about}",
     "asked-group-move": "move requested for {about}",
     "asked-group-unpin": "removal of the pin requested for {about}",
-    "asked-group-inherit": "{about}: overrides transferred to the group's new name",
     "asked-undo": "undo of a command requested",
     "asked-cleanup": "failures of {about} cleared",
     "asked-fence": "{about} confirmed off by operator",
@@ -570,8 +569,6 @@ MESSAGES: dict[str, str] = {
     "already-confirmed-off": "{node} is already known to be off",
     "not-pinned": "{group} is not pinned to a node",
     "already-running": "{group} is already running on {node}",
-    "group-still-exists": "group {group} still exists",
-    "nothing-to-inherit": "{group} has no overrides",
     "already-stopped": "{group} is already stopped",
     "nothing-to-clean": "{group} has no known failures to clear",
     "no-such-resource": "{group} has no resource {resource}; available: {known}",
@@ -590,7 +587,6 @@ MESSAGES: dict[str, str] = {
     "the wrong machine was powered off",
     "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
     "stops responding",
-    "bad-group-name": "invalid group name: {group}",
     "too-many-overrides": "the cluster has reached its limit of {max} overrides",
     "fence-no-device": "{node} has no fence device (`fencing` in hbcore.yaml). If you have verified that it is off, "
     "run `hbctl fence confirm {node}`",

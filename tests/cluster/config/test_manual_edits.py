@@ -48,6 +48,10 @@ def list_running(c: Cluster) -> list[str]:
     return [f"{node} {name.removeprefix('data-')}" for node, name in names if name.startswith("data-")]
 
 
+def list_stopped(c: Cluster, node: str) -> list[str]:
+    return [override["subject"] for override in c.status(node)["state_overrides"] if override["kind"] == "stopped"]
+
+
 def list_alarms(c: Cluster, node: str) -> set[str]:
     return {alarm["code"] for alarm in c.status(node)["alarms"]}
 
@@ -206,12 +210,48 @@ def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted()
 
 
 @pytest.mark.slow
-def test_local_rename_starts_a_stopped_group_only_if_forced() -> None:
+def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> None:
     with start_pair() as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
-        config = c.directory("node1", "config")
-        for file in (config / "haresources", config / "hbcore.yaml"):
-            write_file(file, file.read_text().replace(VIP, SECOND))
-        assert "change-would-start" in c.hbctl("node1", "config", "apply", "--local", "--yes", "--json").out
-        run(c, "node1", "config apply --local --force")
-        until(lambda: list_running(c) == ["node1 old"], 30)
+        for node, line, address in (
+            ("node1", f"group edit {VIP} --set {VIP}/24 {SECOND}/24 --local", SECOND),
+            ("node2", "config rollback 1", VIP),
+        ):
+            run(c, node, line)
+            assert list_stopped(c, "node1") == list_stopped(c, "node2") == [address]
+        run(c, "node1", f"group delete {VIP}")
+        run(c, "node2", "undo 4")
+        assert (list_stopped(c, "node1"), list_running(c)) == ([VIP], [])
+        run(c, "node1", f"group delete {VIP}")
+        run(c, "node1", f"group add {VIP}/24 db::new --prefer node1")
+        assert list_running(c) == ["node1 new"]
+
+
+@pytest.mark.slow
+def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() -> None:
+    def write(node: str, names: dict[str, str]) -> None:
+        config = c.directory(node, "config")
+        write_file(config / "haresources", "".join(f"node1 {ip}/24 db::{name}\n" for ip, name in names.items()))
+        entries = "".join(f"  {ip}: {{name: {name}}}\n" for ip, name in names.items())
+        write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ngroups:\n{entries}")
+
+    with start_pair(has_tunnel_key=False) as c:
+        assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
+        stop_hbcored(c, "node2")
+        final = {SECOND: "old", VIP: "new"}
+        write("node1", {VIP: "old"})
+        run(c, "node1", "config apply --local")
+        write("node1", final)
+        assert "change-group-ambiguous" in c.hbctl("node1", "config", "apply", "--local", "--yes", "--json").out
+        for names in ({SECOND: "old"}, final):
+            write("node1", names)
+            run(c, "node1", "config apply --local")
+        write("node2", final)
+        start_hbcored(c, "node2")
+        until(lambda: list_versions(c) == [4, 4], 30)
+        assert (list_stopped(c, "node2"), list_running(c)) == ([SECOND], ["node1 new"])
+        for node in NODES:
+            write(node, {THIRD: "old", VIP: "new"})
+            assert c.hbctl(node, "system", "reload", "--yes").code == 0
+        until(lambda: list_versions(c) == [5, 5], 30)
+        assert list_stopped(c, "node1") == list_stopped(c, "node2") == [THIRD]

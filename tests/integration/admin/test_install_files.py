@@ -10,7 +10,7 @@ from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.host.storage import node_state
 from hbcore.model.effects import StoredGroup, StoredState
-from hbcore.model.heartbeat import Override
+from hbcore.model.override import Override
 
 FILES: dict[str, bytes | None] = {
     "ha.cf": b"bcast eth0\nnode node1 node2\n",

@@ -41,11 +41,11 @@ from hbcore.model.heartbeat import (
     HeartbeatHeader,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.override import Override
 from hbcore.model.timing import compute_lease_timing
 from tests.support.links.heartbeats import (
     CLUSTER,

@@ -18,12 +18,20 @@ from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.events import GroupsSuperseded, ProposalChanged
+from hbcore.model.group_identity import derive_bindings, match_groups
 from hbcore.model.heartbeat import Proposal
+from hbcore.model.override import Override
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
     from tests.sim.scenarios.edit_invariants import EditChecker
+
+
+def bind_groups(old: ClusterConfig, new: ClusterConfig, stored: Iterable[Override] = ()) -> tuple[Override, ...]:
+    """Return the bindings that a node with the `stored` overrides commits if the files change from `old` to `new`."""
+    predecessors = match_groups(old.groups, new.groups).predecessors
+    return derive_bindings(old.groups, new.groups, predecessors, (*stored, *old.overrides), old.version.number)
 
 
 class SimFiles(Struct, frozen=True):
@@ -43,6 +51,7 @@ class SimVersion(Struct, frozen=True):
     files: SimFiles
     number: int = 1
     ancestors: tuple[ConfigVersion, ...] = ()
+    overrides: tuple[Override, ...] = ()
 
     @property
     def ref(self) -> ConfigVersion:
@@ -54,12 +63,12 @@ class SimVersion(Struct, frozen=True):
 
     @property
     def config(self) -> ClusterConfig:
-        return replace(self.files.config, version=self.ref)
+        return replace(self.files.config, version=self.ref, overrides=self.overrides)
 
     def derive(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
         """Return a child, numbered at least `number`, that also replaces the `merged` versions."""
         child, *ancestors = config_sync.derive_lineage(self.lineage, files.digest, number, merged)
-        return SimVersion(files, child.number, tuple(ancestors))
+        return SimVersion(files, child.number, tuple(ancestors), self.overrides)
 
 
 class SimConfigFollower:
@@ -111,6 +120,11 @@ class SimConfigFollower:
         ends = (self.machine.index, other.machine.index)
         return other is self or (self.has_tunnel and other.has_tunnel and has_path(*ends) and has_path(*ends[::-1]))
 
+    def derive_edit(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
+        """Like `SimVersion.derive` for the head, but also give the groups their identities."""
+        bindings = bind_groups(self.head.config, files.config, self.machine.kernel.stored.overrides)
+        return replace(self.head.derive(files, number, merged), overrides=bindings)
+
     def commit(self, version: SimVersion, missed: Iterable[SimVersion] = ()) -> bool:
         """Store a version after the `missed` ones, and keep edited files. Return False unless it is a descendant."""
         head = self.head
@@ -122,7 +136,8 @@ class SimConfigFollower:
         if not self.has_edits:
             self.files = version.files
         self.history += [entry for entry in missed if entry.number > head.number]
-        self.history.append(head.derive(version.files, version.number, version.ancestors))
+        stored = head.derive(version.files, version.number, version.ancestors)
+        self.history.append(replace(stored, overrides=version.overrides))
         return True
 
     def reload(self) -> None:
@@ -201,5 +216,6 @@ class SimConfigFollower:
             return is_committed
         for files in (self.head.files, self.files):
             if files.digest == step.version.digest:
-                return self.commit(self.head.derive(files, step.version.number, step.parents))
+                derive = self.derive_edit if step.is_new_edit else self.head.derive
+                return self.commit(derive(files, step.version.number, step.parents))
         return False

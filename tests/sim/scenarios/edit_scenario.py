@@ -60,6 +60,7 @@ class EditScenario:
         if rng.chance(0.4):
             groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
         groups = _vary_groups(groups, swarm)
+        groups[0] = replace(groups[0], title="main")  # only a named group keeps its identity with a new address
         files = SimFiles(replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3)))
         self.checker = EditChecker()
         all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
@@ -136,7 +137,7 @@ class EditScenario:
         """Run `config apply --local`."""
         if node.has_edits and node.is_valid(node.files):
             self.checker.count("version by --local")
-            node.commit(node.head.derive(node.files, _find_newest_number(node) + 1))
+            node.commit(node.derive_edit(node.files, _find_newest_number(node) + 1))
 
     def apply(self, node: SimConfigFollower, files: SimFiles, *, force: bool = False) -> bool:
         """Begin a cluster-wide change, as `hbcore.admin.change.changeset` does. Return False if it is refused."""
@@ -154,7 +155,7 @@ class EditScenario:
         replaced = [other.head for other in reached] if force else [node.head]
         for head in replaced:
             self.checker.give_up(head.files, files)
-        version = node.head.derive(files, newest + 1, (head.ref for head in replaced))
+        version = node.derive_edit(files, newest + 1, (head.ref for head in replaced))
         first, *others = (other for other in reached if other.head.ref in {head.ref for head in replaced})
         first.commit(version)
         for other in others:

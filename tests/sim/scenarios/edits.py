@@ -155,4 +155,5 @@ def _edit_groups(kind: EditKind, groups: tuple[GroupDef, ...], rng: RandomStream
             prerequisite = rng.choice([other.name for other in others if not (other.starts_after or other.runs_with)])
             kinds = rng.choice((["starts_after"], ["runs_with"], ["starts_after", "runs_with"]))
             return [*others, replace(group, **dict.fromkeys(kinds, (prerequisite,)))]
-    return [*others, build_group(group.prefer, first, *rest, exclusive=group.exclusive)]
+    edited = build_group(group.prefer, first, *rest, exclusive=group.exclusive)
+    return [*others, replace(edited, title=group.title)]

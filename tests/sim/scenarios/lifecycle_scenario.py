@@ -41,6 +41,7 @@ from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
 from hbcore.model.heartbeat import Proposal
 from tests.sim.scenarios.actions import MISBEHAVIORS
+from tests.sim.scenarios.config_follower import bind_groups
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
 from tests.support.sim import majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -226,6 +227,7 @@ class LifecycleScenario:
             return False
         if find_frozen_change(server.engine.state, config.groups, config.voters, server.now):
             return False
+        config = replace(config, overrides=bind_groups(server.config, config, server.kernel.stored.overrides))
         if not server.load_config(config):
             return False
         self.desired_config = self._versions[config.version] = config

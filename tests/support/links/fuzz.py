@@ -18,10 +18,10 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
 )
 from hbcore.model.keys import AuthKey, AuthMethod
+from hbcore.model.override import Override
 
 CLUSTER = b"webpair1"
 HEADER_BYTES = 16

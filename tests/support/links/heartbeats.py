@@ -19,11 +19,11 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.override import Override
 
 CLUSTER = b"webpair1"
 SHA1 = AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92")

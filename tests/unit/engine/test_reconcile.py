@@ -20,9 +20,19 @@ from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.model.commands import CommandVerb, PlanStep
-from hbcore.model.config import SECOND, Address, ClusterConfig, ConfigVersion, GroupDef, Resource, ResourcePolicy
+from hbcore.model.config import (
+    MANUAL_TAKEOVER,
+    SECOND,
+    Address,
+    ClusterConfig,
+    ConfigVersion,
+    GroupDef,
+    Resource,
+    ResourcePolicy,
+)
 from hbcore.model.effects import Effect, FenceNode, RunOperation
 from hbcore.model.timing import PROFILES
+from tests.sim.scenarios.config_follower import bind_groups
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -830,3 +840,69 @@ def test_new_daemon_finishes_stopping_a_removed_group_without_a_majority() -> No
     cluster.run(2)
     assert cluster.hosts("fs") == []
     assert cluster.first.kernel.addresses == set()
+
+
+# -- Identity (docs/decisions/0061) ------------------------------------------------------------------------------------
+
+
+def commit_named(c: Cluster, layout: str, *, without: SimMachine | None = None, delay_ns: int = 0) -> None:
+    """Like `Cluster.commit`, but name each group after its last resource, and give it an identity."""
+    config = c.build(layout)
+    groups = (replace(group, title=group.resources[-1].kind, takeover_delay_ns=delay_ns) for group in config.groups)
+    config = replace(config, groups=tuple(groups))
+    c.operations.clear()
+    c.config = replace(config, overrides=bind_groups(c.config, config, c.first.kernel.stored.overrides))
+    for machine in c.world.machines:
+        if machine is not without:
+            machine.load_config(c.config)
+
+
+def start_named(nodes: int, layout: str, delay_ns: int = 0) -> Cluster:
+    c = Cluster(with_fence_devices(with_ping_node(build_cluster(nodes))), layout)
+    commit_named(c, layout, delay_ns=delay_ns)
+    assert c.run(1) == "", "a new name restarts nothing"
+    return c
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+@pytest.mark.parametrize("is_late", [False, True])
+def test_stop_stays_with_its_group_when_addresses_are_exchanged(nodes: int, is_late: bool) -> None:
+    c = start_named(nodes, "ip fs | ip2 db")
+    assert c.first.run_command(CommandVerb.STOP, group="ip") == ""
+    c.run(2)
+    commit_named(c, "ip2 fs | ip db", without=c.second if is_late else None)
+    c.run(2)
+    c.second.load_config(replace(c.config, overrides=()))  # as without a tunnel
+    assert "+fs" not in c.run(5)
+    assert len(c.hosts("db")) == 1
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_node_that_was_away_does_not_stop_the_successor_of_a_deleted_group(nodes: int) -> None:
+    c = start_named(nodes, "ip db | ip2 web")
+    assert c.second.run_command(CommandVerb.STOP, group="ip2") == ""
+    c.run(2)
+    c.world.crash(c.second, "power")
+    for layout in ("ip db", "ip db | ip2 web"):
+        commit_named(c, layout, without=c.second)
+        c.run(2)
+    c.second.config = replace(c.config, overrides=())
+    c.second.boot()
+    c.run(25)
+    assert c.hosts("web") == ["node2"]
+
+
+def test_pin_follows_a_new_address() -> None:
+    c = start_named(2, "ip2 db")
+    assert c.first.run_command(CommandVerb.MOVE, "node1", "ip2") == ""
+    c.run(3)
+    for layout in ("ip db", "ip2 db"):
+        commit_named(c, layout)
+        assert "@2" not in c.run(4)
+        assert c.hosts("db") == ["node1"]
+
+
+def test_reservation_keeps_a_manual_group_with_a_new_address_on_its_node() -> None:
+    c = start_named(3, "ip2 db", MANUAL_TAKEOVER)
+    commit_named(c, "ip db", delay_ns=MANUAL_TAKEOVER)
+    assert next(step for step in c.run(8).split() if step.startswith("+db")) == "+db@2"

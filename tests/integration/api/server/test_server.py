@@ -234,7 +234,7 @@ async def test_viewer_can_call_only_viewer_methods(server: ApiServer, path: Path
 async def test_command_that_is_part_of_a_config_change_requires_admin(
     server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
-    act = json.dumps({"id": 3, "method": "act", "params": {"verb": "group-inherit", "group": "x y"}})
+    act = json.dumps({"id": 3, "method": "act", "params": {"verb": "drbd-promote", "group": "x y"}})
     async with raw_client(path) as client:
         assert "result" in await client.request(act)
         await client.request('{"id":1,"method":"hello","params":{"role":"operator"}}')

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import NEVER
+from hbcore.model.group_identity import resolve_identities
 from tests.support.sim.invariants.history import WorldHistory, has_working_disk, is_responsive
 
 if TYPE_CHECKING:
@@ -47,6 +48,12 @@ class _Setting:
         return self.at_ns if machine.engine is self.engine else self.informed_ns.get(machine, NEVER)
 
 
+def _find_identity(machine: SimMachine, group: str) -> str:
+    """Return a group's identity according to the bindings that the machine has; "" if it lacks the group."""
+    received = machine.engine.state.overrides.all() if machine.engine else machine.kernel.stored.overrides
+    return resolve_identities(machine.config.groups, (*machine.config.overrides, *received)).get(group, "")
+
+
 class CommandLedger:
     """The accepted commands of one run, and the nodes that must know of them."""
 
@@ -58,7 +65,7 @@ class CommandLedger:
         verb = _REVERSED_VERBS.get(command.verb, command.verb)
         is_set = verb is command.verb
         if verb is CommandVerb.STOP:
-            self._record(machine, (verb, command.group), is_set=is_set)
+            self._record(machine, (verb, _find_identity(machine, command.group)), is_set=is_set)
         elif verb is CommandVerb.STANDBY:
             self._record(machine, (verb, command.node or machine.name), is_set=is_set)
         elif verb is CommandVerb.MAINTENANCE_ON and (is_set or not (command.group or command.node)):
@@ -91,10 +98,8 @@ class CommandLedger:
     def sample(self) -> None:
         history = self._history
         machines = history.world.machines
-        for (verb, subject), setting in self._settings.items():
+        for setting in self._settings.values():
             for target in machines:
-                if verb is CommandVerb.STOP and all(group.name != subject for group in target.config.groups):
-                    setting.is_certain = False  # a stop may end with its group
                 if target in setting.informed_ns:
                     continue
                 if not has_working_disk(target):
@@ -104,6 +109,8 @@ class CommandLedger:
 
     def may_apply(self, machine: SimMachine, verb: CommandVerb, subject: str = "") -> bool:
         """True if the machine may be obeying a STOP of a group, a STANDBY of a node, or any MAINTENANCE_ON."""
+        if verb is CommandVerb.STOP and self._settings:
+            subject = _find_identity(machine, subject)
         setting = self._settings.get((verb, subject))
         if setting is None:
             return False
@@ -113,7 +120,7 @@ class CommandLedger:
 
     def forbids_start(self, machine: SimMachine, group: str) -> bool:
         """True if the operator has stopped the group, and the machine must know that."""
-        setting = self._settings.get((CommandVerb.STOP, group))
+        setting = self._settings.get((CommandVerb.STOP, _find_identity(machine, group)))
         if setting is None or not setting.is_set or not setting.is_certain:
             return False
         nodes = self._history.nodes

@@ -1,7 +1,4 @@
-"""Test which groups a configuration change removes or renames, and how group names are resolved.
-
-A group is named after its first resource, so the cluster sees a different group when that resource changes.
-"""
+"""Test which groups a configuration change deletes, and how group names are resolved."""
 
 from __future__ import annotations
 
@@ -20,35 +17,10 @@ def make_changeset(directory: Path, before: str, after: str) -> Changeset:
     return Changeset(VersionStore(directory), texts[0], texts[1], None, {})
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "gone", "renamed"),
-    [
-        ("n1 10.0.0.1\n", "n1 10.0.0.1\nn1 10.0.0.2\n", [], {"10.0.0.2": ""}),
-        ("n1 10.0.0.1\nn1 10.0.0.2\n", "n1 10.0.0.2\n", ["10.0.0.1"], {}),
-        ("n1 10.0.0.1 web\nn1 10.0.0.2\n", "n1 10.0.0.9 web\nn1 10.0.0.2\n", ["10.0.0.1"], {"10.0.0.9": "10.0.0.1"}),
-        ("n1 10.0.0.1\nn1 10.0.0.2\n", "n1 10.0.0.2\nn1 10.0.0.9\n", ["10.0.0.1"], {"10.0.0.9": "10.0.0.1"}),
-        ("n1 10.0.0.1 db\n", "n1 10.0.0.8\nn1 10.0.0.9 db\n", ["10.0.0.1"], {"10.0.0.8": "", "10.0.0.9": "10.0.0.1"}),
-        (
-            "n1 10.0.0.1 web\nn1 10.0.0.2 web\n",
-            "n1 10.0.0.8 web\nn1 10.0.0.9 web\n",
-            ["10.0.0.1", "10.0.0.2"],
-            {"10.0.0.8": "10.0.0.1", "10.0.0.9": "10.0.0.2"},
-        ),
-        (
-            "n1 10.0.0.1 web\nn1 10.0.0.2 web db\n",
-            "n1 10.0.0.9 web db\n",
-            ["10.0.0.1", "10.0.0.2"],
-            {"10.0.0.9": "10.0.0.2"},
-        ),
-        ("n1 disk::a\n", "n1 disk::a\nn1 disk::b\n", [], {"disk::b": ""}),
-        ("n1 disk::a\nn1 disk::b\n", "n1 disk::b\n", ["disk::a"], {}),
-    ],
-)
-def test_changeset_lists_removed_and_renamed_groups(
-    before: str, after: str, gone: list[str], renamed: dict[str, str], tmp_path: Path
-) -> None:
-    changeset = make_changeset(tmp_path, before, after)
-    assert (changeset.removed_groups, changeset.renamed_groups) == (gone, renamed)
+def test_group_that_is_added_while_another_is_deleted_does_not_continue_it(tmp_path: Path) -> None:
+    changeset = make_changeset(tmp_path, "n1 10.0.0.1 mysql\n", "n2 10.0.0.7 nginx\n")
+    assert changeset.group_match.predecessors == {}
+    assert changeset.deleted_groups == ["10.0.0.1"]
 
 
 def test_group_name_prefix_resolves_only_when_allowed() -> None:

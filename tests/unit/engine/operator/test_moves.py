@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.operator.pins import cancel_move, is_move_pending, set_pin
+from hbcore.engine.operator.pins import cancel_move, set_pin
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
@@ -154,16 +154,6 @@ def test_canceled_move_to_the_pinned_node_fails_and_is_not_resumed(nodes: int, w
     sim.node(2).boot()
     sim.run(3)
     assert (sim.owners(), pinned_nodes(sim)) == (owners, {"node2"})
-
-
-@both_modes
-def test_renamed_group_inherits_its_pin_as_a_preference(nodes: int, witnesses: int) -> None:
-    sim = displace_from_node2(nodes, witnesses)
-    daemon = sim.node(1).daemon
-    assert daemon is not None and daemon.run_command(Command(CommandVerb.INHERIT, group="new", other=GROUP)) == ""
-    sim.run(0.5)
-    overrides = [machine.engine.state.overrides for machine in sim.world.machines if machine.engine is not None]
-    assert {(each.value("pin", "new"), is_move_pending(each, "new")) for each in overrides} == {("node2", False)}
 
 
 def test_move_of_several_groups_fails_if_only_the_first_is_canceled() -> None:

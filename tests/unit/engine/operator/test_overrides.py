@@ -7,7 +7,8 @@ import pytest
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, OverrideSet
 from hbcore.links.codec.fields import U63
-from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override
+from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON
+from hbcore.model.override import Override
 
 
 def mode_override(version: int, value: str = "standby", by: str = "root", *, subject: str = "node1") -> Override:

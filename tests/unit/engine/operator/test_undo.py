@@ -188,15 +188,3 @@ def test_undo_does_not_put_an_unreachable_node_in_standby() -> None:
     sim.world.machines[1].power_off()
     sim.run(2)
     assert plan_on(sim, 0, undo).refused == "no-two-way-heartbeat"
-
-
-@pytest.mark.parametrize("lasting_pin", ["", A])
-def test_renamed_group_does_not_inherit_the_temporary_pin(lasting_pin: str) -> None:
-    sim = two_groups()
-    state = get_engine(sim, 0).state
-    pins.set_pin(state.overrides, "web", lasting_pin, now_s=1, by="root")
-    pins.begin_return(state.overrides, "web", B, now_s=1, held=False)
-    plan = plan_on(sim, 0, Command(CommandVerb.INHERIT, group="shop", other="web"))
-    planner.apply_overrides(state.overrides, plan, 1, "root")
-    assert state.overrides.value(pins.PIN_OVERRIDE, "shop") == lasting_pin
-    assert not pins.is_move_pending(state.overrides, "shop")

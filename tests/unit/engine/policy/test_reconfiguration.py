@@ -10,12 +10,10 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import check_membership_change, needs_operator
+from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.leases import Lease
 from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
-from hbcore.model.effects import StoredState
 from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
@@ -213,19 +211,3 @@ def test_membership_change_is_refused_while_votes_or_configurations_differ() -> 
         "reload-config-mismatch",
         "node2",
     )
-
-
-@pytest.mark.parametrize(
-    ("is_stopped", "is_renamed", "expected"), [(True, True, True), (True, False, False), (False, True, False)]
-)
-def test_manual_edit_that_would_start_a_stopped_group_under_a_new_name_needs_an_operator(
-    is_stopped: bool, is_renamed: bool, expected: bool
-) -> None:
-    state = Engine(FULL_CLUSTER, ALL_NODES[0], StoredState(), 0).state
-    first, *others = FULL_CLUSTER.groups
-    for group in state.groups.values():
-        group.lifecycle.skip_probe()
-    if is_stopped:
-        state.overrides.put("run", first.name, "stopped", now_s=1)
-    successors = [replace(first, name="renamed")] if is_renamed else []
-    assert needs_operator(state, replace(FULL_CLUSTER, groups=(*successors, *others)), 0) is expected

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.effects import StoredGroup, StoredState
-from hbcore.model.heartbeat import Override
+from hbcore.model.override import Override
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 STORED = StoredState(

@@ -35,11 +35,11 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
     max_groups,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.override import Override
 from tests.support.links.heartbeats import (
     CLUSTER,
     GROUP,

@@ -1,0 +1,85 @@
+"""Work out the overrides that are committed with a version: `StoredVersion.overrides` (docs/decisions/0061)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema.base import Message
+from hbcore.config.load import parse_draft
+from hbcore.engine.operator import planner, undo
+from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
+from hbcore.host.storage import node_state
+from hbcore.host.storage.config_versions import FileContents, StoredVersion
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
+from hbcore.model.override import Override
+from hbcore.model.undo import StateChange
+from hbcore.paths import get_state_dir
+
+
+def match_files(before: FileContents, after: FileContents, known: Mapping[str, str] | None = None) -> GroupMatch:
+    """Apply `match_groups` to the groups in these files."""
+    return match_groups(parse_draft(before).groups, parse_draft(after).groups, known)
+
+
+def describe_conflict(match: GroupMatch) -> Message | None:
+    """Return the refusal of an ambiguous edit, or None if it is not ambiguous."""
+    if match.conflict is None:
+        return None
+    group = match.conflict.group
+    previous = match.conflict.previous.display_name
+    return make_message("change-group-ambiguous", line=group.location.line, resource=group.name, previous=previous)
+
+
+def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, str]:
+    """Return the `GroupMatch.predecessors` of the groups that a rollback to `target` keeps."""
+    current = resolve_identities(parse_draft(head.files).groups, _read_overrides(head).all())
+    names = {identity: name for name, identity in current.items()}
+    earlier = resolve_identities(parse_draft(target.files).groups, target.overrides)
+    return {name: names[identity] for name, identity in earlier.items() if identity in names}
+
+
+def derive_overrides(
+    head: StoredVersion,
+    files: FileContents,
+    predecessors: Mapping[str, str],
+    restore: Sequence[StateChange] = (),
+    author: str = "",
+) -> tuple[Override, ...]:
+    """Return the overrides of a child of `head`.
+
+    Args:
+        head: This node's committed version.
+        files: The child's files.
+        predecessors: See `GroupMatch`.
+        restore: The record of the change that the child undoes. The groups that return get their stop, pin and
+            location with the version, because they would start before a later command.
+        author: The user who restores them.
+    """
+    old = parse_draft(head.files).groups
+    new = parse_draft(files).groups
+    overrides = _read_overrides(head)
+    # Those that an earlier undo has restored are kept until they are replaced, as no daemon may have loaded them yet.
+    replicated = set(overrides.all()) - set(head.overrides)
+    bindings = derive_bindings(old, new, predecessors, overrides.all(), head.number)
+    overrides.configure(new, bindings)
+    returning = {group.name for group in new} - {group.name for group in old}
+    changes = tuple(change for change in restore if change.subject in returning)
+    now_s = int(time.time())
+    plan = CommandPlan(
+        Command(CommandVerb.UNDO, restore=changes),
+        overrides=tuple(undo.list_overrides(changes, now_s)),
+        returns=undo.list_returns(changes),
+    )
+    planner.apply_overrides(overrides, plan, now_s, author)
+    restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
+    return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
+
+
+def _read_overrides(head: StoredVersion) -> OverrideSet:
+    """Return this node's overrides. A version that was adopted or copied lacks the bindings that heartbeats brought."""
+    overrides = OverrideSet(node_state.peek(get_state_dir()).overrides)
+    overrides.configure((), head.overrides)
+    return overrides
