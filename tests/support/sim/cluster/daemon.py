@@ -188,6 +188,8 @@ class SimDaemon:
         events = tuple(self.event_queue)
         self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
+        if machine.world.on_effects is not None:
+            machine.world.on_effects(machine.name, effects)
         machine.world.checker.manual_failover.on_step(machine, effects)
         machine.world.checker.on_step(machine, self.engine, effects)
         machine.world.checker.start_order.on_step(machine, self.engine, effects)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
-from hbcore.model.effects import LogEvent, StoredState
+from hbcore.model.effects import Effect, LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
 from tests.support.sim.cluster.daemon import SimDaemon
 from tests.support.sim.cluster.drbd import SimVolume
@@ -107,6 +107,7 @@ class SimWorld:
         self.fence_devices_fail = False
         self.create_daemon: Callable[..., SimDaemon] = SimDaemon  # a subclass can supply other resource agents
         self.log: list[SimLogEntry] = []
+        self.on_effects: Callable[[str, list[Effect]], None] | None = None  # receives the node and effects of each step
         # By resource name, the key in `SimKernel.services` of a service that is the same in any group that has it.
         self.shared_services: dict[str, tuple[str, str]] = {}
         self.first_stored: dict[int, StoredState] = {}  # each machine's first write, used as a stale backup
