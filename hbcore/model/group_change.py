@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable, Sequence
-from itertools import takewhile
+from itertools import product, takewhile
 
 from hbcore.model.config import GroupDef, Resource
 
@@ -21,6 +21,42 @@ def subtract(resources: Sequence[Resource], others: Sequence[Resource]) -> list[
 def get_kind(resource: Resource) -> str:
     """Return what a resource has in common with its predecessor after a change of its parameters."""
     return resource.address.ip if resource.address else resource.base_kind
+
+
+def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:
+    """Return the groups that must run nowhere when the definitions change (docs/decisions/0062).
+
+    Votes and leases protect a group under one first resource and one value of `exclusive`. They do not protect a
+    resource that moves to another group. The result has the sorted `GroupDef.name` of both old and new groups.
+    """
+    exclusive = {group.name: group.exclusive for group in old}
+    names = {group.name for group in new if exclusive.get(group.name, group.exclusive) != group.exclusive}
+    for (source, removed), (target, added) in product(_list_missing(old, new), _list_missing(new, old)):
+        if source.name != target.name and _may_be_move(source, removed, target, added):
+            names |= {source.name, target.name}
+    return sorted(names)
+
+
+def _list_missing(groups: Sequence[GroupDef], others: Sequence[GroupDef]) -> list[tuple[GroupDef, list[Resource]]]:
+    """Return each group that has addresses or services which it lacks among `others`, together with those."""
+    kept = {group.name: group.resources for group in others}
+    result = []
+    for group in groups:
+        if missing := [item for item in subtract(group.resources, kept.get(group.name, ())) if not item.is_notifier]:
+            result.append((group, missing))
+    return result
+
+
+def _may_be_move(source: GroupDef, removed: Sequence[Resource], target: GroupDef, added: Sequence[Resource]) -> bool:
+    """True if something that `source` loses may be what `target` gains."""
+    if source.exclusive:  # another agent or parameter hides that two resources are the same
+        return True
+    if target.exclusive and not set(map(get_kind, removed)).isdisjoint(map(get_kind, added)):
+        return True
+    may_be_readdressed = source.resources[0] in removed and target.resources[0] in added
+    if may_be_readdressed and source.takeover_delay_ns:  # its owner has to keep it
+        return True
+    return not list_resource_keys(removed).isdisjoint(list_resource_keys(added))
 
 
 def _list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
