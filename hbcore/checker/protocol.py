@@ -21,10 +21,13 @@ class CheckerSetup(Struct, frozen=True):
     Attributes:
         environment: The environment of commands.
         pid_dir: Where to register running commands; see `hbcore.agents.orphans`.
+        expects_http: Whether to load the HTTP client before it is requested. An outage ends with a resource's first
+            passed check, which must not wait for that import.
     """
 
     environment: dict[str, str]
     pid_dir: str
+    expects_http: bool
 
 
 class CheckRequest(Struct, frozen=True):

@@ -33,7 +33,7 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         CheckKind.SYSTEMD: UnitChecker().run,
         CheckKind.LINK: check_link,
     }
-    async with CheckRunner(local_kinds, http=False) as runner:
+    async with CheckRunner(local_kinds, http=setup.expects_http) as runner:
         reporter = CheckReporter(runner)
         report_task = asyncio.create_task(reporter.run(writer))
         try:

@@ -28,7 +28,7 @@ from hbcore.checker.protocol import MAX_LINE_BYTES, MAX_OUTPUT_CHARS, CheckerSet
 from hbcore.engine.state import EngineState
 from hbcore.host.process.run import KILL_TIMEOUT_S, kill_process
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECOND, CheckDef
+from hbcore.model.config import SECOND, CheckDef, CheckKind
 from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
@@ -106,7 +106,7 @@ class CheckSupervisor:
         self._pid_dir = pid_dir
         self._step = step
         self._log = log
-        self._setup = CheckerSetup(dict(environment), str(pid_dir))
+        self._environment = dict(environment)
         self._ids = itertools.count(1)
         self._records: dict[int, CheckRecord] = {}  # by ID, in the order of the configuration
         self._uses: list[CheckUse] = []
@@ -187,7 +187,7 @@ class CheckSupervisor:
                     *python_argv("hbcore.checker"), stdin=child_sock.fileno(), start_new_session=True
                 )
             orphans.register(self._pid_dir, process.pid)
-            writer.write(msgspec.json.encode(self._setup) + b"\n")
+            writer.write(msgspec.json.encode(self._build_setup()) + b"\n")
             self._writer, self._report_due_s = writer, self._clock_s + START_TIMEOUT_S
             self._send_requests()
             watchdog = asyncio.create_task(self._watch(writer))
@@ -206,6 +206,10 @@ class CheckSupervisor:
         finally:
             self._writer = None
             writer.transport.abort()
+
+    def _build_setup(self) -> CheckerSetup:
+        kinds = {check.kind for group in self._state.config.groups for check in group.all_checks}
+        return CheckerSetup(self._environment, str(self._pid_dir), expects_http=CheckKind.HTTP in kinds)
 
     async def _watch(self, writer: asyncio.StreamWriter) -> None:
         """Expire old results. If the checker stops reporting, close the connection to it and return."""
