@@ -77,6 +77,11 @@ def read_uptimes(c: Cluster) -> list[float]:
     return [entry["since"] for group in groups for entry in (group, *group["resources"])]
 
 
+def read_start_outputs(c: Cluster) -> list[list[str]]:
+    outputs: Any = c.call_api("node1", "output", 20, group=VIP, resource="service", operation="start")
+    return [output["lines"] for output in outputs]
+
+
 def read_recordings(c: Cluster) -> list[bytes]:
     """Return the recordings of node1's engine, which contain all of its input, starting with the configuration."""
     files = c.directory("node1", "state").rglob("*.gz")
@@ -93,7 +98,10 @@ def run(c: Cluster, line: str, node: str = "node3") -> str:
 
 def test_rollout_keeps_uptimes_and_output_and_logs_one_event(c: Cluster) -> None:
     until(lambda: not list_problems(c), 30)
-    uptimes, began = read_uptimes(c), time.time()
+    outputs = read_start_outputs(c)  # node2 has one too if it formed a majority before node1 joined
+    assert ["ready to serve"] in outputs
+    uptimes = read_uptimes(c)
+    began = time.time()
     with ThreadPoolExecutor(1) as pool:
         added = pool.submit(run, c, f"group add {MAIL}/24 --name mail --prefer node3")
         while not added.done():  # as a TUI does, which makes the nodes notice every intermediate state
@@ -105,8 +113,7 @@ def test_rollout_keeps_uptimes_and_output_and_logs_one_event(c: Cluster) -> None
     (event,) = (event for event in list_events(c, "node1", began) if event["subject"] != MAIL)
     args = event["text_ref"]["args"]
     assert (event["code"], args["version"], args["user"]) == ("config-applied", "2", "root")
-    outputs: Any = c.call_api("node1", "output", 20, group=VIP, resource="service", operation="start")
-    assert [output["lines"] for output in outputs] == [["ready to serve"]]
+    assert read_start_outputs(c) == outputs
 
 
 def test_accepted_risk_reaches_every_node_and_changes_nothing_else(c: Cluster) -> None:
