@@ -11,10 +11,10 @@ from pathlib import Path
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.admission import find_frozen_change
 from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
-    find_frozen_change,
     find_impatient_peers,
     find_severed_peers,
 )

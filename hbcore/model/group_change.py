@@ -119,6 +119,13 @@ def causes_restart(old: GroupDef, new: GroupDef) -> bool:
     return any(not item.is_notifier for item in stops) and any(not item.is_notifier for item in starts)
 
 
+def is_structural(old: Iterable[GroupDef], new: Iterable[GroupDef]) -> bool:
+    """True if a version adds or removes a group, or changes one in a way that `has_same_resources` excludes."""
+    before = {group.name: group for group in old}
+    after = {group.name: group for group in new}
+    return before.keys() != after.keys() or not all(has_same_resources(before[name], after[name]) for name in after)
+
+
 def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
     """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
     identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]

@@ -54,7 +54,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.effects import StoredState
-from hbcore.model.group_change import has_same_resources
+from hbcore.model.group_change import has_same_resources, is_structural
 from hbcore.model.group_identity import GroupMatch
 from hbcore.model.override import Override
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
@@ -132,6 +132,11 @@ class Changeset(Struct, frozen=True):
         return any(finding.severity == "error" for result in self.validations.values() for finding in result.findings)
 
     @property
+    def is_structural(self) -> bool:
+        """True if the change adds, removes or alters resources."""
+        return is_structural(parse_draft(self.before).groups, parse_draft(self.after).groups)
+
+    @property
     def group_match(self) -> GroupMatch:
         """Which of the new groups continue which of the old ones."""
         return identities.match_files(self.before, self.after, self.known_predecessors)
@@ -167,19 +172,18 @@ class Changeset(Struct, frozen=True):
         """Return this changeset with its `effects`, for a preview. If they are unavailable, a warning says so.
 
         Raises:
-            ControlError: The change affects a group in maintenance, or would stop what could not start again.
+            ControlError: The daemon refuses the change (`forecast_change`), or cannot judge a structural one.
         """
         rollout = self.rollout
         if rollout is None or self.has_errors:
             return self
-        config = parse_draft(self.after)
-        overrides = self._derive_overrides(self.store.read_committed())
-        predecessors = self.group_match.predecessors
-        proposed = ProposedGroups(config.groups, config.auto_failback, predecessors, self.restore, overrides)
+        proposed = msgspec.structs.replace(
+            self._propose_groups(), restore=self.restore, overrides=self._derive_overrides(self.store.read_committed())
+        )
         try:
-            effects = rollout.forecast(proposed)
+            effects = rollout.forecast(proposed, wait=self.is_structural)
         except ControlError as error:
-            if error.code in REFUSAL_CODES:
+            if self.is_structural or error.code in REFUSAL_CODES:
                 raise
             text = coded("forecast-failed", reason=error.message.coded)
             warning = ConfigFinding(severity="warning", code="forecast-failed", text=text, location="haresources")
@@ -189,6 +193,21 @@ class Changeset(Struct, frozen=True):
             }
             return msgspec.structs.replace(self, validations=validations)
         return msgspec.structs.replace(self, effects=tuple(effects))
+
+    def require_admission(self) -> None:
+        """Raise ControlError if this is a structural change of a running cluster that may not be committed now."""
+        if self.rollout is not None and self.is_structural:
+            self.rollout.forecast(self._propose_groups(), wait=True, admit_only=True)
+
+    def _propose_groups(self) -> ProposedGroups:
+        config = parse_draft(self.after)
+        return ProposedGroups(
+            config.groups,
+            config.auto_failback,
+            self.group_match.predecessors,
+            parent=self.parent if self.is_structural else None,
+            superseded=self.superseded,
+        )
 
     def _derive_overrides(self, head: StoredVersion, author: str = "") -> tuple[Override, ...]:
         """Return the new version's `overrides`."""
@@ -249,7 +268,7 @@ class Changeset(Struct, frozen=True):
             author: The user to record; by default, the invoking user.
 
         Raises:
-            ControlError: There is no quorum, or a node refused the change.
+            ControlError: There is no quorum, the change is no longer admitted, or a node refused it.
         """
         versions = self._build_versions(command, reason, author or get_invoking_user())
         rollout = self.rollout
@@ -257,6 +276,7 @@ class Changeset(Struct, frozen=True):
             self._write_locally(versions)
             return versions[-1].ref
         self.require_quorum()  # it may have been lost while the operator was reading the draft
+        self.require_admission()
         rollout.begin_commit()
         remaining = self._list_committers(rollout)
         first_server = remaining[0]
@@ -333,7 +353,7 @@ class Changeset(Struct, frozen=True):
             self.rollout.require_quorum()
 
     def require_current(self) -> None:
-        """Raise ControlError if `write` would now be refused for lack of quorum or because of a concurrent change."""
+        """Raise ControlError if `write` would now be refused, for example because of a concurrent change."""
         current = self.store.read_files()
         for name in VERSIONED_FILES:
             if current[name] != (self.edited or self.before).get(name):
@@ -345,6 +365,7 @@ class Changeset(Struct, frozen=True):
                 if (result.version, result.ha_cf_base) != (earlier.version, earlier.ha_cf_base):
                     raise ControlError("review-changed", name=f"{node}:{self.store.config_dir}")
         self.require_quorum()
+        self.require_admission()
 
     def _write_on(self, rollout: Rollout, node: str, versions: list[StoredVersion]) -> None:
         """Commit the change on a node.

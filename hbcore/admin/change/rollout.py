@@ -41,6 +41,7 @@ from hbcore.api.schema.status import ClusterStatus, GroupStatus, VersionRef
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
+from hbcore.engine.policy import admission
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
@@ -58,6 +59,8 @@ FETCH_TIMEOUT_S = 5.0  # for the peers to fetch a version that was committed onl
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
 PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
 LINK_TIMEOUT_S = 10.0  # for the first heartbeat on a link; allows for ARP and multicast snooping
+# By refusal: long enough for a heartbeat, or for a node to fetch a version and stop an ordinary service.
+ADMISSION_WAITS_S = {admission.NODE_UNREACHABLE: 2.0, admission.NO_MAJORITY: 2.0, admission.PENDING: 10.0}
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")
 
@@ -178,14 +181,27 @@ class Rollout:
                 raise ControlError.from_message(refusal)
             time.sleep(5 * POLL_INTERVAL_S)
 
-    def forecast(self, proposed: ProposedGroups) -> list[PlannedEffect]:
+    def forecast(self, proposed: ProposedGroups, *, wait: bool, admit_only: bool = False) -> list[PlannedEffect]:
         """Return the stops, moves and starts that loading these groups would cause, as the local daemon predicts.
 
+        Args:
+            proposed: The new groups.
+            wait: Ask again for a limited time after a refusal that may end by itself (ADMISSION_WAITS_S).
+            admit_only: See `ForecastParams`.
+
         Raises:
-            ControlError: It gave no forecast.
+            ControlError: The daemon refused the change, or gave no forecast.
         """
-        params = ForecastParams(groups=msgspec.msgpack.encode(proposed))
-        effects = local_daemon.query(lambda client: client.forecast_config(params))
+        params = ForecastParams(groups=msgspec.msgpack.encode(proposed), admit_only=admit_only)
+        began_s = time.monotonic()
+        while True:
+            try:
+                effects = local_daemon.query(lambda client: client.forecast_config(params))
+                break
+            except ControlError as error:
+                if not wait or time.monotonic() - began_s >= ADMISSION_WAITS_S.get(error.code, 0.0):
+                    raise
+            time.sleep(POLL_INTERVAL_S)
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
     def await_started(

@@ -157,9 +157,11 @@ class ForecastParams(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         groups: The new definitions, in an internal format that only nodes of the same release share.
+        admit_only: Only check that they may be committed now, and return no effects.
     """
 
     groups: bytes
+    admit_only: bool = False
 
 
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):

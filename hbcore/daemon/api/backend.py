@@ -363,6 +363,8 @@ class DaemonBackend:
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         if isinstance(params, ForecastParams):
+            if params.admit_only:
+                return self._forecast_config(params, ())
             self._config_worker.expect_change()
             return self._forecast_config(params, await self._fetch_held_groups(is_failback_new=False))
         if isinstance(params, RecoveryEventParams):
@@ -388,6 +390,9 @@ class DaemonBackend:
         state.extend_steady_state(now_ns)
         names = state.config.display_names | {group.name: group.display_name for group in proposed.groups}
         try:
+            if params.admit_only:
+                config_forecast.require_admission(state, proposed, now_ns)
+                return []
             return self._to_api_effects(config_forecast.forecast_change(state, proposed, now_ns), names)
         except planner.CommandRefusedError as refusal:
             raise ControlError.from_message(self._describe_refusal(refusal.code, refusal.message_args)) from None

@@ -22,22 +22,21 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import clearance, eligibility, reconfiguration
+from hbcore.engine.policy import admission, eligibility
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
-from hbcore.model.config import GroupDef
+from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
 from hbcore.model.override import Override
 from hbcore.model.undo import StateChange
 
-# See `forecast_change`.
+# The refusals that also apply to a change that is not structural.
 REFUSAL_CODES = (
     "group-in-maintenance",
-    "change-needs-nodes",
     "change-cannot-start",
     "undo-changed",
     "cannot-move",
@@ -52,6 +51,9 @@ class ProposedGroups(Struct, frozen=True):
         predecessors: See `hbcore.model.group_identity.GroupMatch`.
         restore: If the change is an undo, the overrides and locations that it restores.
         overrides: See `ClusterConfig.overrides`.
+        parent: The committed version that a structural change replaces, and that the engine must have loaded.
+        superseded: See `admission.find_refusal`.
+        local_only: See `admission.find_refusal`.
     """
 
     groups: tuple[GroupDef, ...]
@@ -59,6 +61,9 @@ class ProposedGroups(Struct, frozen=True):
     predecessors: dict[str, str] = {}
     restore: tuple[StateChange, ...] = ()
     overrides: tuple[Override, ...] = ()
+    parent: ConfigVersion | None = None
+    superseded: tuple[ConfigVersion, ...] = ()
+    local_only: bool = False
 
     def fits(self, state: EngineState) -> bool:
         """True if the definitions refer only to each other and to the current nodes, as the forecasts require."""
@@ -66,16 +71,26 @@ class ProposedGroups(Struct, frozen=True):
         return all(g.prefer and nodes.issuperset(g.prefer) and names.issuperset(g.related_groups) for g in self.groups)
 
 
+def require_admission(state: EngineState, proposed: ProposedGroups, now_ns: int) -> None:
+    """Raise CommandRefusedError unless the change may be committed now (`hbcore.engine.policy.admission`)."""
+    if proposed.parent is not None and proposed.parent.number > state.config.version.number:
+        raise CommandRefusedError(admission.PENDING, node=state.node_name)
+    refusal = admission.find_refusal(
+        state, proposed.groups, now_ns, superseded=proposed.superseded, local_only=proposed.local_only
+    )
+    if refusal is not None:
+        raise CommandRefusedError(refusal.code, **refusal.args)
+
+
 def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -> list[PlanStep]:
     """Return the stops, moves, restarts and starts of groups and resources. A restart is a move within one node.
 
     Raises:
-        CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
+        CommandRefusedError: The change is not admitted, or would stop what could not start again.
             Or it is an undo, and what it restores has changed since, or a group cannot return to its node.
     """
     planner.require_unchanged(state, proposed.restore, now_ns)
-    if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
-        raise CommandRefusedError("group-in-maintenance", group=name)
+    require_admission(state, proposed, now_ns)
     future = _assume_loaded(state, proposed, now_ns)
     _require_return_nodes(state, future, proposed.restore, now_ns)
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
@@ -100,7 +115,7 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
         if future.is_enabled(name):
-            steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
+            steps += _forecast_resources(state, group.definition, proposed, current, target)
     for name in current:
         if _interrupts_services(state.groups[name], future):
             planned = {step.subject for step in steps if not step.group}
@@ -157,7 +172,7 @@ def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
 
 
 def _forecast_resources(
-    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
+    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str
 ) -> Iterator[PlanStep]:
     """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
     old = state.groups[new.name].definition if current.get(new.name) else None
@@ -166,11 +181,6 @@ def _forecast_resources(
     sources = _find_sources(state, proposed, current)
     moved = [resource for resource in added if get_kind(resource) in sources]
     is_running = bool(old or moved or current.get(proposed.predecessors.get(new.name, "")))
-    nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
-    if nodes and _needs_all_servers(state, new, proposed):
-        if is_running:
-            raise CommandRefusedError("change-needs-nodes", group=new.name, nodes=nodes)
-        yield PlanStep("blocked", new.name, code="change-awaits-nodes", args=(("nodes", nodes),))
     if is_running and added and not node:
         raise CommandRefusedError("change-cannot-start", group=new.name)
     owner = current.get(new.name, "")
@@ -198,23 +208,6 @@ def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping
         for resource in subtract(state.groups[group.name].definition.resources, wanted.get(group.name, ()))
         if not resource.is_notifier
     }
-
-
-def _needs_all_servers(state: EngineState, new: GroupDef, proposed: ProposedGroups) -> bool:
-    """True if the change could not be completed while a server is unaccounted for."""
-    group = state.groups.get(new.name)
-    added = list(new.resources)
-    if group is not None and (group.exclusive or not new.exclusive):
-        added = subtract(added, group.definition.resources)
-    earlier_keys = {*state.exclusive_keys, *state.former_exclusive_keys}
-    return clearance.needs_all_servers(new, added, earlier_keys, clearance.list_exclusive_keys(proposed.groups))
-
-
-def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:
-    """Return the servers that could neither probe a new resource nor are known to run nothing."""
-    absent = (state.peers[node] for node in state.absent_nodes(now_ns) if node in state.config.resource_nodes)
-    unaccounted = {peer.name for peer in absent if not clearance.runs_nothing(state, peer, now_ns)}
-    return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
 
 
 def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) -> EngineState:

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.maintenance import find_instances
+from hbcore.engine.policy import admission
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import ClusterConfig, GroupDef, LinkConfig, Voters
+from hbcore.model.config import ClusterConfig, LinkConfig, Voters
 from hbcore.model.config_sync import NodeVersion
-from hbcore.model.group_change import has_same_resources, list_stops
+from hbcore.model.group_change import list_stops
 
 
 def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
@@ -32,34 +32,14 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
 
 
 def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource here, or alter a group in maintenance."""
+    """True if a change would stop or lock out an exclusive resource here, or if this node does not admit it."""
     definitions = {group.name: group for group in proposed.groups}
     locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
     for name, group in state.groups.items():
         is_at_risk = group.exclusive and not group.lifecycle.stopped
         if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
             return True
-    return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))
-
-
-def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:
-    """Return a group in maintenance whose resources a new configuration would change; "" if there is none.
-
-    The recorded owner, and any node to which the group was moved by hand, must also remain able to run it.
-    """
-    new = {definition.name: definition for definition in definitions}
-    for name, group in state.groups.items():
-        if (override := state.maintenance_of(name)) is None or group.is_removed:
-            continue
-        old, definition = group.configured, new.get(name)
-        holders = {override.owner, *find_instances(state, group, now_ns)} - {""}
-        if (
-            definition is None
-            or not has_same_resources(old, definition)
-            or not holders <= {*voters.nodes} & {*definition.prefer}
-        ):
-            return name
-    return ""
+    return admission.find_refusal(state, proposed.groups, now_ns, local_only=True) is not None
 
 
 def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int) -> list[str]:

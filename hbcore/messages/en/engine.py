@@ -538,8 +538,13 @@ MESSAGES: dict[str, str] = {
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
-    "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "
-    "node back, or run `hbctl node fence NODE` first",
+    "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
+    "changed. Bring it back, or run `hbctl node fence {node}`. If you are sure that it is off, run "
+    "`hbctl fence confirm {node}`",
+    "change-awaits-earlier": "{node} has not applied an earlier change yet, and resources change one version at a "
+    "time. See `hbctl status` on {node}, and then try again",
+    "change-stop-failed": "{node} has failed to stop a resource that an earlier change made obsolete. Stop it by hand, "
+    "run `hbctl group cleanup {group}` on {node}, and then try again",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "switches over to its preferred node automatically",
     "move-may-fail": "it failed on {node} recently, and may fail there again",

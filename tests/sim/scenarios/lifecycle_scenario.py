@@ -21,8 +21,9 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
+from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
-from hbcore.engine.policy.reconfiguration import find_frozen_change, list_node_versions, needs_operator
+from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
 from hbcore.model.config import (
     MS,
     SECOND,
@@ -225,7 +226,8 @@ class LifecycleScenario:
         is_next = config.version.number == self.desired_config.version.number + 1
         if not is_next or server.config is not self.desired_config or server.engine is None:
             return False
-        if find_frozen_change(server.engine.state, config.groups, config.voters, server.now):
+        server.engine.state.extend_steady_state(server.now)
+        if find_refusal(server.engine.state, config.groups, server.now):
             return False
         config = replace(config, overrides=bind_groups(server.config, config, server.kernel.stored.overrides))
         if not server.load_config(config):

@@ -387,9 +387,8 @@ def test_change_is_refused_if_the_group_could_not_start_again(base: ClusterConfi
     cluster.second.power_off()
     cluster.run(5)
     for layout in ("ip db:new", "ip2 db:old", "ip db:old web"):
-        with pytest.raises(CommandRefusedError, match="change-needs-nodes"):
+        with pytest.raises(CommandRefusedError, match="change-node-unreachable"):
             cluster.forecast(layout)
-    assert [step.kind for step in cluster.forecast("ip alias db:old MailTo")] == ["start", "start"]
     assert cluster.first.run_command("fence", "node2") == ""
     cluster.run(1)
     assert [step.kind for step in cluster.forecast("ip db:new")] == ["move"]

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy.admission import find_frozen_change
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
-    find_frozen_change,
     find_impatient_peers,
 )
 from hbcore.engine.pulse.core import PulseCore

@@ -1,0 +1,145 @@
+"""Decide whether new group definitions may be committed (docs/decisions/0047, "Changes").
+
+Votes and leases belong to groups, so they do not protect a resource that two versions have in different groups.
+Structural changes therefore happen one at a time: when one is committed, no server still runs what an earlier one has
+made obsolete. Every path to a new version asks `find_refusal`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from hbcore.engine.policy.clearance import runs_nothing
+from hbcore.engine.policy.maintenance import find_instances
+from hbcore.engine.state import EngineState
+from hbcore.model.config import ConfigVersion, GroupDef, Voters
+from hbcore.model.group_change import has_same_resources, is_structural
+from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
+
+# These refusals may end with the next heartbeat, so a command waits briefly before it reports one.
+NODE_UNREACHABLE = "change-node-unreachable"
+NO_MAJORITY = "change-no-quorum"
+PENDING = "change-awaits-earlier"
+
+
+class Refusal(Struct, frozen=True):
+    """Why a change is refused: the code and the arguments of a message that names the next command."""
+
+    code: str
+    args: dict[str, str]
+
+
+class _Leftover(Struct, frozen=True):
+    """A group whose obsolete resources may still run on a node."""
+
+    node: str
+    wire_id: int
+    is_blocked: bool  # the node has given up stopping them
+
+
+def find_refusal(
+    state: EngineState,
+    groups: Sequence[GroupDef],
+    now_ns: int,
+    *,
+    superseded: Collection[ConfigVersion] = (),
+    local_only: bool = False,
+) -> Refusal | None:
+    """Return why `groups` may not replace the loaded definitions now, or None if they may.
+
+    Args:
+        state: The state of the node that makes the change.
+        groups: All groups of the new version.
+        now_ns: The current time.
+        superseded: The diverged versions that the change replaces too. A peer may have applied one of them instead.
+        local_only: Judge only this node, because each of the others either judges the same files itself, or is
+            stopped according to the operator.
+    """
+    if name := find_frozen_change(state, groups, state.config.voters, now_ns):
+        return Refusal("group-in-maintenance", {"group": name})
+    if not is_structural(state.config.groups, groups):
+        return None
+    leftovers = list(_iter_local_leftovers(state))
+    if not local_only:
+        if refusal := _check_peers(state, {state.config.version, *superseded}, now_ns):
+            return refusal
+        leftovers += _iter_peer_leftovers(state, now_ns)
+    if leftovers:
+        return _describe_leftovers(state, leftovers)
+    return None
+
+
+def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:
+    """Return a group in maintenance whose resources a new configuration would change; "" if there is none.
+
+    The recorded owner, and any node to which the group was moved by hand, must also remain able to run it.
+    """
+    new = {definition.name: definition for definition in definitions}
+    for name, group in state.groups.items():
+        if (override := state.maintenance_of(name)) is None or group.is_removed:
+            continue
+        old, definition = group.configured, new.get(name)
+        holders = {override.owner, *find_instances(state, group, now_ns)} - {""}
+        if (
+            definition is None
+            or not has_same_resources(old, definition)
+            or not holders <= {*voters.nodes} & {*definition.prefer}
+        ):
+            return name
+    return ""
+
+
+def _check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns: int) -> Refusal | None:
+    """Refuse unless a majority has one of the `versions`, and so does every server that may run something."""
+    if nodes := _list_unaccounted_nodes(state, now_ns):
+        return Refusal(NODE_UNREACHABLE, {"node": nodes[0]})
+    present = {name for name, peer in state.peers.items() if peer.is_in_contact(now_ns)}
+    needed = state.majority - 1 if state.uses_majority else 0
+    if len(present) < needed:
+        return Refusal(NO_MAJORITY, {"nodes": ", ".join(sorted(state.peers.keys() - present))})
+    outdated = {name for name in present if state.peers[name].report.config_version not in versions}
+    if len(present - outdated) >= needed:
+        outdated.difference_update(state.config.witnesses)
+    return Refusal(PENDING, {"node": min(outdated)}) if outdated else None
+
+
+def _list_unaccounted_nodes(state: EngineState, now_ns: int) -> list[str]:
+    """Return the servers that are out of contact and may run something, and the `EngineState.unfenced_nodes`."""
+    silent = [peer for peer in state.server_peers if not peer.is_in_contact(now_ns)]
+    unaccounted = {peer.name for peer in silent if not runs_nothing(state, peer, now_ns)}
+    return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
+
+
+def _iter_local_leftovers(state: EngineState) -> Iterator[_Leftover]:
+    for group in state.groups.values():
+        if not group.is_applied and _may_run(group.lifecycle.run_state, is_frozen=group.frozen):
+            yield _Leftover(state.node_name, group.wire_id, state.node_name in state.blocked_nodes(group))
+
+
+def _iter_peer_leftovers(state: EngineState, now_ns: int) -> Iterator[_Leftover]:
+    """Read all of each report, because this node may have forgotten a removed group that a peer has yet to stop."""
+    for peer in state.server_peers:
+        if not peer.is_in_contact(now_ns):
+            continue
+        for report in peer.report.groups:
+            if report.digest == NOT_APPLIED and _may_run(report.state, is_frozen=report.frozen):
+                yield _Leftover(peer.name, report.group, report.is_blocked)
+
+
+def _may_run(run_state: GroupRunState, *, is_frozen: bool) -> bool:
+    """True unless the old resources have stopped for good. In maintenance, they may be started by hand."""
+    return is_frozen or run_state not in (GroupRunState.STOPPED, GroupRunState.FAILED)
+
+
+def _describe_leftovers(state: EngineState, leftovers: Sequence[_Leftover]) -> Refusal:
+    """Return the refusal for a leftover, preferably one that needs an operator."""
+    groups = {group.wire_id: group for group in state.groups.values()}
+    for leftover in leftovers:
+        group = groups.get(leftover.wire_id)
+        if leftover.is_blocked:
+            return Refusal("change-stop-failed", {"node": leftover.node, "group": group.name if group else "GROUP"})
+        if group is not None and group.frozen:
+            return Refusal("group-in-maintenance", {"group": group.name})
+    return Refusal(PENDING, {"node": leftovers[0].node})
