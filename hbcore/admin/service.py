@@ -21,7 +21,6 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import VersionRef
-from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.host.process import instance_lock
 from hbcore.host.services import has_systemd
 from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest
@@ -60,10 +59,8 @@ def list_config_errors(config_dir: Path, *, as_edited: bool = False) -> list[str
     committed = {} if head is None else members.select_committed(store, head)
     problems = run_preflight(config_dir, get_local_node_name(), committed=committed).problems
     lines = format_problems([problem for problem in problems if has_errors([problem])], f"{config_dir}/")
-    if lines and "ha.cf" in committed:
-        lines.append(format_message("hbcored-members-edited", members=", ".join(list_nodes(committed["ha.cf"]))))
-    elif lines and head is not None and store.has_edits():
-        lines.append(format_message("hbcored-committed-invalid", version=head.number, path=config_dir))
+    if lines and head and (note := members.explain_ignored_edits(store, head, committed, is_valid=False)):
+        lines.append(note)
     return lines
 
 

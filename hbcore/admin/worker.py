@@ -14,9 +14,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin.change import ha_cf_change, version_sync
+from hbcore.admin.change import commit_checks, ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
-from hbcore.admin.check import members
 from hbcore.api.client.public import ControlError
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (
@@ -92,11 +91,7 @@ def _validate(store: VersionStore, change: ValidateConfigParams) -> ValidateConf
     files = {name: change.files.get(name) for name in (*SHARED_FILES, *filter(is_shared_secret, change.files))}
     files |= _edit_ha_cf(store, change)
     result = validate_files(store.config_dir, files, os.environ.get("HBCORE_RUNNING", ""))
-    problem = None
-    if change.nodes is None:
-        problem = members.check_files(store, store.read_files() | files)
-    elif accepted := store.read_accepted_ha_cf():
-        problem = members.check_node_list(ha_cf_change.edit_nodes(accepted, change.nodes), files["ha.cf"])
+    problem = commit_checks.check_members(store, store.read_files() | files, change.nodes)
     if problem is None:
         return result
     return msgspec.structs.replace(result, findings=[problem_to_api(problem), *result.findings])

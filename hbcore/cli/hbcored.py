@@ -122,14 +122,10 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
-    committed = members.select_committed(store, version) if version is not None and version.is_stored else None
+    committed = members.select_committed(store, version) if version is not None and version.is_stored else {}
     checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)
-    if committed is not None and "ha.cf" in committed:
-        nodes = ", ".join(list_nodes(committed["ha.cf"]))
-        print(format_message("hbcored-members-edited", members=nodes), file=sys.stderr)
-    elif version is not None and _has_edits(store):
-        code = "hbcored-edits-pending" if checked.config else "hbcored-committed-invalid"
-        print(format_message(code, version=version.number, path=options.config), file=sys.stderr)
+    if version and (note := members.explain_ignored_edits(store, version, committed, is_valid=bool(checked.config))):
+        print(note, file=sys.stderr)
         edit_errors = [p for p in load_config(options.config, node).problems if p.severity is Severity.ERROR]
         for line in format_problems([p for p in edit_errors if p not in checked.problems], f"{options.config}/"):
             print(line, file=sys.stderr)
@@ -177,13 +173,6 @@ def _accept_edited_ha_cf(store: VersionStore, version: StoredVersion) -> None:
     loaded = store.read_ha_cf()
     if accepted not in (None, loaded) and list_nodes(loaded) == list_nodes(accepted):
         store.accept_ha_cf(loaded, version)
-
-
-def _has_edits(store: VersionStore) -> bool:
-    try:
-        return store.has_edits()
-    except OSError:
-        return True
 
 
 def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining: bool) -> None:

@@ -14,19 +14,20 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.base import Message
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
-from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.engine.policy.reconfiguration import list_node_versions, list_still_held, needs_operator
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.model.config import ClusterConfig
-from hbcore.model.config_sync import SyncAction, SyncStep, list_steps, list_superseded_groups
+from hbcore.model.config_sync import SyncAction, SyncStep, list_edited_groups, list_steps, list_superseded_groups
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
 from hbcore.model.heartbeat import Proposal
@@ -92,6 +93,7 @@ class ConfigFollower:
         """
         self.held_groups = loaded_files.read(runtime_dir).held_groups
         self.logged_version = logged_version or state.config.version.number
+        self._recorded_holds = self.held_groups
         self._state = state
         self._status = status
         self._store = VersionStore(config_dir)
@@ -131,6 +133,10 @@ class ConfigFollower:
 
     def observe(self, now_ns: int) -> None:
         """Notice what the peers report. Call this after every step of the engine."""
+        if self.held_groups:
+            self.held_groups = list_still_held(self._state, self.held_groups, now_ns)
+            if self.held_groups != self._recorded_holds:
+                self._wakeup.set()
         heard = [(peer.report.config_version, peer.report.proposal) for peer in self._state.peers.values()]
         if heard != self._heard:
             self._heard = heard
@@ -142,6 +148,7 @@ class ConfigFollower:
         """Follow the store and the peers until canceled."""
         while not self._state.membership.leaving:
             self._wakeup.clear()
+            await self._release_groups()
             await self._poll_store()
             if self._must_load or self._inspection.due_s <= time.monotonic():
                 await self._call_helper(None, self._inspection)
@@ -229,16 +236,25 @@ class ConfigFollower:
 
     async def _set_edited(self, edited: EditedFiles | None) -> None:
         """Record the state of the files. The committed version must be running, as this may release groups."""
-        held = () if edited is None else edited.held_groups
         if edited is None and (self._edited is not None or self.held_groups):
             loaded_files.write(self._runtime_dir, loaded_files.LoadedFiles())
         self._edited = edited
         self._status.edit_error = None if edited is None else edited.error
         if self._status.edit_error is not None:  # the remedy may be elsewhere, such as a missing script
             self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
-        if held != self.held_groups:
-            self.held_groups = held
-            await self._on_released()
+        still_edited = [] if edited is None else list_edited_groups(self._state.config.groups, edited.draft.groups)
+        self.held_groups = tuple(name for name in self.held_groups if name in still_edited)
+        await self._release_groups()
+
+    async def _release_groups(self) -> None:
+        """Tell the engine, and any later daemon, about the holds that have ended."""
+        if self.held_groups == self._recorded_holds:
+            return
+        self._recorded_holds = self.held_groups
+        loaded = loaded_files.read(self._runtime_dir)
+        with contextlib.suppress(OSError):  # a later daemon would hold them until it sees them running too
+            loaded_files.write(self._runtime_dir, replace(loaded, held_groups=self.held_groups))
+        await self._on_released()
 
     def _report_proposal(self) -> None:
         proposal = Proposal()

@@ -20,12 +20,11 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import checked_addresses, identities, shared_secrets
+from hbcore.admin.change import commit_checks, identities, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api, version_to_api
-from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
@@ -460,6 +459,7 @@ def prepare(
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
+    predecessors: Mapping[str, str] | None = None,
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
@@ -476,12 +476,12 @@ def prepare(
         ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
         edited: See `Changeset.edited`.
         policy: What to do about manual edits and diverged versions in a running cluster.
+        predecessors: See `Changeset.known_predecessors`.
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
             (`Rollout.require_quorum`). Also raised if the running nodes cannot switch to the new settings
-            (`Transition.require_safe`), if one would lose access to its disks, or if the change takes a virtual IP
-            away from a health check and is not forced. See also `_require_same_members`.
+            (`Transition.require_safe`), or if one would lose access to its disks. See also `commit_checks`.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -494,9 +494,8 @@ def prepare(
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
     if has_changes and node_change is None and is_host_config(config_dir):
-        _require_same_members(store, after, is_forced=local_only and policy is EditPolicy.FORCE)
-    if has_changes and policy is not EditPolicy.FORCE and (error := checked_addresses.find_error(store, before, after)):
-        raise ControlError.from_message(error)
+        forces_nodes = local_only and policy is EditPolicy.FORCE and not service.find_pid()
+        refuse_if(commit_checks.check_members(store, after, forces_nodes=forces_nodes))
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -520,7 +519,12 @@ def prepare(
         ha_cf=ha_cf,
         edited=edited,
         parent=head.ref,
+        known_predecessors=predecessors,
     )
+    if has_changes and not draft.has_errors:
+        error = commit_checks.check_groups(store, before, after, predecessors, is_forced=policy is EditPolicy.FORCE)
+        if error is not None:
+            raise ControlError.from_message(error)
     if rollout is not None and policy is not EditPolicy.FORCE:
         _require_common_base(draft, rollout, head)
     if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
@@ -601,13 +605,6 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     if not local_only and policy is not EditPolicy.FORCE:
         raise ControlError("change-outdated", node=node, newest=newest)
     return msgspec.structs.replace(draft, lost_number=newest)
-
-
-def _require_same_members(store: VersionStore, after: FileContents, *, is_forced: bool) -> None:
-    """Refuse other members or roles. The node list can be forced on a stopped node, for example to rename the nodes."""
-    if not is_forced or service.find_pid():
-        refuse_if(members.check_node_list(store.read_accepted_ha_cf(), after["ha.cf"]))
-    refuse_if(members.check_roles(store, after))
 
 
 def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import make_message
+from hbcore.api.schema.base import Message
 from hbcore.model.config import ClusterConfig, GroupDef
 
 
-def require_kept(old: ClusterConfig, new: ClusterConfig) -> None:
-    """Check that no group loses storage because a primary, or one of its resources, is deleted.
+def find_error(old: ClusterConfig, new: ClusterConfig) -> Message | None:
+    """Return the error if a group loses storage because a primary, or one of its resources, is deleted.
 
     Storage may be edited, disabled or moved within a chain. Removing only a constraint is allowed too.
-
-    Raises:
-        ControlError: A group would lose storage.
     """
     before = {group.name: group for group in old.groups}
     after = {group.name: group for group in new.groups}
@@ -26,7 +24,10 @@ def require_kept(old: ClusterConfig, new: ClusterConfig) -> None:
             continue
         for primary in primaries:
             if primary.name not in after or _count_storage(after[primary.name]) < _count_storage(primary):
-                raise ControlError("group-storage-needed", group=primary.display_name, dependent=dependent.display_name)
+                return make_message(
+                    "group-storage-needed", group=primary.display_name, dependent=dependent.display_name
+                )
+    return None
 
 
 def _list_chain(groups: Mapping[str, GroupDef], name: str) -> list[GroupDef]:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, dependent_storage, identities
+from hbcore.admin.change import changeset
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -52,7 +52,7 @@ def plan_file_change(
         predecessors: See `Changeset.known_predecessors`.
 
     Raises:
-        ControlError: The groups match ambiguously. See also `changeset.prepare` and `dependent_storage.require_kept`.
+        ControlError: See `changeset.prepare`.
     """
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
@@ -65,18 +65,15 @@ def plan_file_change(
             ha_cf=change,
             edited=edited,
             policy=policy,
+            predecessors=predecessors,
         )
-        return msgspec.structs.replace(prepared, restore=restore, known_predecessors=predecessors)
+        return msgspec.structs.replace(prepared, restore=restore)
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft)]
         return add_adoption(plan, context, draft).add_findings(findings)
 
     draft = prepare(after, ha_cf)
-    if not draft.has_errors:
-        if conflict := identities.describe_conflict(draft.group_match):
-            raise ControlError.from_message(conflict)
-        dependent_storage.require_kept(parse_draft(before), parse_draft(after))
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
         probe = pool.submit(_check_new_addresses, draft, context)
         draft = draft.add_forecast()

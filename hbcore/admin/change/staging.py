@@ -116,7 +116,7 @@ def validate_files(
     snapshot = store.read_snapshot()  # a concurrent commit must not look like a manual edit
     committed = snapshot.committed
     on_disk = snapshot.files
-    in_effect = members.select_committed(store, committed) if committed.is_stored else None
+    in_effect = members.select_in_effect(snapshot) if committed.is_stored else None
     current = run_preflight(config_dir, node, committed=in_effect)
     known_problems = {(item.code, item.args) for item in current.problems if item.code not in EXPOSURE_CODES}
     if on_disk[LDIRECTORD_CF] != committed.files[LDIRECTORD_CF]:  # it was checked as edited

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.change import checked_addresses, ha_cf_change, identities, shared_secrets
+from hbcore.admin.change import commit_checks, ha_cf_change, identities, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
@@ -32,6 +32,7 @@ from hbcore.host.storage.config_versions import (
     ConcurrentChangeError,
     FileContents,
     StoredVersion,
+    StoreSnapshot,
     VersionStore,
     compute_shared_digest,
     compute_wire_digest,
@@ -39,7 +40,7 @@ from hbcore.host.storage.config_versions import (
     select_shared,
 )
 from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
-from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
+from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, merge_lineages
 from hbcore.model.override import Override
 from hbcore.tunnel.protocol import node_socket_path
 
@@ -184,11 +185,11 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         if not head.is_stored:
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
-        configs = _load_versions(store, head, request.running.number) if must_load else []
+        configs = _load_versions(store, snapshot, request.running.number) if must_load else []
         return SyncResult(
             configs=configs,
             edited=_inspect_edits(store, head, snapshot.files, runtime_dir),
-            ha_cf_error=_find_ha_cf_error(store, head) if snapshot.has_ha_cf_edits else None,
+            ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,
             members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
         )
     except ConcurrentChangeError as name:
@@ -310,12 +311,15 @@ def _require_valid(findings: Iterable[ConfigFinding]) -> None:
         raise ControlError.from_message(error)
 
 
-def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> list[ClusterConfig]:
-    """Return the usable versions after number `running`, and last `head`. Raises ControlError if that is invalid."""
+def _load_versions(store: VersionStore, snapshot: StoreSnapshot, running: int) -> list[ClusterConfig]:
+    """Return the usable versions after number `running`, and last the newest. Raises ControlError if invalid."""
+    head = snapshot.committed
     skipped = store.list_versions() if head.number > running + 1 else []
     configs = []
     for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
-        loaded = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, version))
+        loaded = load_config(
+            store.config_dir, get_local_node_name(), members.select_in_effect(snapshot) | select_shared(version.files)
+        )
         if loaded.config is not None:
             configs.append(replace(loaded.config, version=version.ref, overrides=version.overrides))
         elif version is head:
@@ -323,10 +327,10 @@ def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> li
     return configs
 
 
-def _find_ha_cf_error(store: VersionStore, head: StoredVersion) -> Message | None:
+def _find_ha_cf_error(store: VersionStore, snapshot: StoreSnapshot) -> Message | None:
     """Load ha.cf with the committed files, as a start does. A conflict may be reported in either file."""
-    problems = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, head)).problems
-    return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in head.files)
+    problems = load_config(store.config_dir, get_local_node_name(), members.select_in_effect(snapshot)).problems
+    return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in snapshot.files)
 
 
 def _inspect_edits(
@@ -334,19 +338,13 @@ def _inspect_edits(
 ) -> EditedFiles | None:
     if compute_wire_digest(files) == head.ref.digest:
         return None
-    loaded = loaded_files.read(runtime_dir)
-    draft = parse_draft(files)
-    committed = {**files, **select_shared(head.files)}
-    edited_groups = list_edited_groups(parse_draft(committed).groups, draft.groups)
-    error = _describe_problem(members.check_files(store, files))
-    error = error or _find_error(validate_files(store.config_dir, files).findings)
-    error = error or identities.describe_conflict(identities.match_files(committed, files))
+    error = _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
-        draft=draft,
-        error=error or checked_addresses.find_error(store, committed, files),
-        is_loaded=compute_shared_digest(files) == loaded.digest or _is_autoreloaded(head, files),
-        held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
+        draft=parse_draft(files),
+        error=error or commit_checks.check_manual_edit(store, head.files, files),
+        is_loaded=compute_shared_digest(files) == loaded_files.read(runtime_dir).digest
+        or _is_autoreloaded(head, files),
     )
 
 

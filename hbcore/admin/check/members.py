@@ -11,7 +11,8 @@ import contextlib
 from hbcore.config.load import HBCORE_YAML
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf import list_nodes
-from hbcore.host.storage.config_versions import FileContents, StoredVersion, VersionStore, select_shared
+from hbcore.host.storage.config_versions import FileContents, StoredVersion, StoreSnapshot, VersionStore, select_shared
+from hbcore.messages import format_message
 from hbcore.model.config import Problem, Severity, SourceLocation
 
 
@@ -27,6 +28,28 @@ def select_committed(store: VersionStore, version: StoredVersion) -> dict[str, b
         if check_node_list(accepted, store.read_ha_cf()):
             files["ha.cf"] = accepted
     return files
+
+
+def select_in_effect(snapshot: StoreSnapshot) -> dict[str, bytes | None]:
+    """Like `select_committed`, but with ha.cf even if it is not replaced, so that no later edit of it is loaded."""
+    files = select_shared(snapshot.committed.files)
+    ha_cf = snapshot.files["ha.cf"]
+    if check_node_list(snapshot.accepted_ha_cf, ha_cf):
+        files["ha.cf"] = snapshot.accepted_ha_cf
+    elif ha_cf is not None:  # `load_config` reports a missing file
+        files["ha.cf"] = ha_cf
+    return files
+
+
+def explain_ignored_edits(store: VersionStore, version: StoredVersion, loaded: FileContents, *, is_valid: bool) -> str:
+    """Return why hbcored loads the result of `select_committed` instead of the directory; "" if they are the same."""
+    if "ha.cf" in loaded:
+        return format_message("hbcored-members-edited", members=", ".join(list_nodes(loaded["ha.cf"])))
+    with contextlib.suppress(OSError):  # an unreadable file counts as edited
+        if not store.has_edits():
+            return ""
+    code = "hbcored-edits-pending" if is_valid else "hbcored-committed-invalid"
+    return format_message(code, version=version.number, path=store.config_dir)
 
 
 def check_files(store: VersionStore, files: FileContents) -> Problem | None:

@@ -55,14 +55,12 @@ class EditedFiles(msgspec.Struct, frozen=True):
         draft: As much of them as can be parsed.
         error: Their first error on this node, with its file and line.
         is_loaded: hbcored was started or reloaded with them.
-        held_groups: Those of `LoadedFiles.held_groups` that are still edited.
     """
 
     digest: int
     draft: ClusterConfig
     error: Message | None
     is_loaded: bool
-    held_groups: tuple[str, ...]
 
 
 class SyncResult(msgspec.Struct, frozen=True):

@@ -31,6 +31,21 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
     return nodes
 
 
+def list_still_held(state: EngineState, held: Iterable[str], now_ns: int) -> tuple[str, ...]:
+    """Return the groups `held` since the boot, without those that a node now runs under this node's version.
+
+    Taking such a group over only continues what the cluster does already (docs/decisions/0047).
+    """
+    current = {node.node for node in list_node_versions(state, now_ns) if node.version == state.config.version}
+
+    def is_running(name: str) -> bool:
+        if name not in state.groups or state.maintenance_of(name):  # its recorded owner may not run it
+            return False
+        return state.running_node(name, now_ns) in current
+
+    return tuple(name for name in held if not is_running(name))
+
+
 def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
     """True if a change would stop or lock out an exclusive resource here, or if this node does not admit it."""
     definitions = {group.name: group for group in proposed.groups}

@@ -110,16 +110,31 @@ def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> No
 
 
 @pytest.mark.slow
+def test_standby_that_starts_with_an_edit_takes_over_a_group_that_it_has_seen_running() -> None:
+    with start_pair() as c:
+        stop_hbcored(c, "node2")
+        edit(c, "node2", "new")
+        start_hbcored(c, "node2")
+        until(lambda: c.status("node2")["groups"][0]["state"] == "started", 30)
+        until(lambda: "why-edited-here" not in list_alarms(c, "node2"), 30)
+        stop_hbcored(c, "node1")
+        until(lambda: list_running(c) == ["node2 old"], 30)
+
+
+@pytest.mark.slow
 def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a_choice() -> None:
     with start_pair() as c:
+        assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
         stop_hbcored(c, "node2")
         edit(c, "node2", "new", "nobody 300.1.1.1\n")
         start_hbcored(c, "node2")
-        until(lambda: {"alarm-config-invalid", "why-edited-here"} <= list_alarms(c, "node2"), 30)
+        until(lambda: "alarm-config-invalid" in list_alarms(c, "node2"), 30)
         assert any("haresources:2" in alarm["text"] for alarm in c.status("node2")["alarms"])
         until(lambda: c.status("node2")["nodes"][0]["state"] == "online")  # or it would not learn of the clean stop
         stop_hbcored(c, "node1")
         until(lambda: c.status("node2")["nodes"][0]["state"] == "offline")
+        c.hbctl("node2", "group", "start", VIP, "--yes", "--no-wait")
+        until(lambda: "why-edited-here" in list_alarms(c, "node2"), 30)
         assert c.hbctl("node2", "system", "reload").code == 1
         assert list_running(c) == []
         run(c, "node2", "config discard")

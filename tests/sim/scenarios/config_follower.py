@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.engine.policy.reconfiguration import list_node_versions, list_still_held, needs_operator
 from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -187,6 +187,7 @@ class SimConfigFollower:
         if machine.config.version != self.head.ref:
             return
         held = tuple(name for name in machine.held_groups if name in self._list_edited_groups())
+        held = list_still_held(engine.state, held, machine.now)
         if held != machine.held_groups and machine.daemon is not None:
             machine.held_groups = held
             machine.daemon.inspect_host()

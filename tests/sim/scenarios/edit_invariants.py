@@ -3,7 +3,8 @@
 S1  A service runs at most once, whatever its group and parameters, unless every copy is in a non-exclusive group.
 L5  No node keeps committing the same files.
 C1  No node drops a change that it has committed, unless an operator has given it up.
-C2  A node that has booted with a manual edit of an exclusive group does not start the old definition (rule 10).
+C2  A node that has booted with a manual edit of an exclusive group does not start the old definition, unless
+    that has run somewhere since (rule 10).
 C3  A node does not start a group whose resources are changed by a version that awaits a hot restart (rule 4).
 """
 
@@ -28,6 +29,7 @@ class EditChecker(MajorityChecker):
         super().__init__()
         self._given_up: set[int] = set()
         self._commits: Counter[tuple[str, int]] = Counter()  # by node and digest
+        self._run_since_boot: dict[str, set[str]] = {}  # the groups that others have run, by the node that booted
         self._read_at_boot: dict[str, tuple[SimConfigFollower, SimVersion, SimFiles]] = {}  # by node
         self._superseded: dict[Engine, tuple[int, set[str]]] = {}  # the running version, and its idle changed groups
 
@@ -48,6 +50,7 @@ class EditChecker(MajorityChecker):
         if node.has_edits and not node.machine.kernel.records:
             self.count("boots with edited files")
             self._read_at_boot[node.machine.name] = (node, node.head, node.files)
+            self._run_since_boot[node.machine.name] = set()
 
     def on_restart_requested(self, engine: Engine, config: ClusterConfig) -> None:
         idle = (group.configured for group in engine.state.groups.values() if group.lifecycle.stopped)
@@ -67,6 +70,9 @@ class EditChecker(MajorityChecker):
         for effect in effects:
             if type(effect) is RunOperation and effect.operation == "start":
                 self._check_definition(machine, engine, engine.state.groups[effect.group].definition)
+        for node, groups in self._run_since_boot.items():
+            if node != machine.name:
+                groups.update(name for name, group in engine.state.groups.items() if group.lifecycle.running)
 
     def _check_definition(self, machine: SimMachine, engine: Engine, group: GroupDef) -> None:
         running = machine.config.version.number
@@ -75,7 +81,8 @@ class EditChecker(MajorityChecker):
             self._record_violation("C3", group.name, f"{machine.name} started a superseded definition")
         if group.exclusive and machine.name in self._read_at_boot:
             node, version, files = self._read_at_boot[machine.name]
-            if version.number == running and files == node.files and _is_changed(group, files.config):
+            is_first = group.name not in self._run_since_boot[machine.name]
+            if is_first and version.number == running and files == node.files and _is_changed(group, files.config):
                 self._record_violation("C2", group.name, f"{machine.name} started a group that was edited there")
 
 

@@ -1,0 +1,66 @@
+"""Check new files against the committed ones, for commands and manual edits alike (docs/decisions/0047).
+
+These checks need only the files. `staging.validate_files` checks them against a host, and
+`hbcore.engine.policy.admission` against the running cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change, identities
+from hbcore.admin.check import members
+from hbcore.api.errors import make_message
+from hbcore.api.schema.base import Message
+from hbcore.api.schema.replication import NodeChange
+from hbcore.config.load import parse_draft
+from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
+from hbcore.model.config import Problem
+
+
+def check_members(
+    store: VersionStore, files: FileContents, change: NodeChange | None = None, *, forces_nodes: bool = False
+) -> Problem | None:
+    """Return an error if `files` change the members or their roles, other than by the `change` of a node command.
+
+    `forces_nodes` accepts any node list, but no other role.
+    """
+    accepted = store.read_accepted_ha_cf()
+    if accepted is None:
+        return None
+    if change is not None:
+        return members.check_node_list(ha_cf_change.edit_nodes(accepted, change), files["ha.cf"])
+    if forces_nodes:
+        return members.check_roles(store, files)
+    return members.check_files(store, files)
+
+
+def check_groups(
+    store: VersionStore,
+    before: FileContents,
+    after: FileContents,
+    predecessors: Mapping[str, str] | None = None,
+    *,
+    is_forced: bool = False,
+) -> Message | None:
+    """Return why the groups in `after` must not replace those in `before`, or None.
+
+    Args:
+        store: This node's version store.
+        before: The committed files.
+        after: The new files, which must be valid.
+        predecessors: The `GroupMatch.predecessors` that a command states.
+        is_forced: The change may take a virtual IP away from a health check.
+    """
+    if not is_forced and (error := checked_addresses.find_error(store, before, after)):
+        return error
+    if conflict := identities.describe_conflict(identities.match_files(before, after, predecessors)):
+        return conflict
+    return dependent_storage.find_error(parse_draft(before), parse_draft(after))
+
+
+def check_manual_edit(store: VersionStore, committed: FileContents, files: FileContents) -> Message | None:
+    """Apply both checks to the valid `files` in the configuration directory."""
+    if problem := check_members(store, files):
+        return make_message(problem.code, **dict(problem.args))
+    return check_groups(store, {**files, **select_shared(committed)}, files)
