@@ -11,8 +11,9 @@ from pathlib import Path
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy.admission import find_frozen_change
-from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
     find_impatient_peers,
@@ -124,7 +125,7 @@ class HandoverCoordinator:
         state = self._engine.state
         if request.voters.uses_majority and not state.uses_majority:
             peer = state.peer
-            if peer.left or peer.not_two_way_ns(now_ns) >= peer.grace_ns or peer.fenced:
+            if peer.not_two_way_ns(now_ns) >= peer.grace_ns or off.permits(state, peer, Purpose.STOP_WAITING, now_ns):
                 return _make_refusal("reload-node-unreachable", peer.name)
         if self.ready_digest == request.digest:
             return None
@@ -149,7 +150,7 @@ class HandoverCoordinator:
             for peer in unready
             if peer.name in request.voters.nodes
             and peer.silent_ns(now_ns) < peer.grace_ns
-            and not runs_nothing(state, peer, now_ns)
+            and not off.runs_nothing(state, peer, now_ns)
         ]
 
     def decide(

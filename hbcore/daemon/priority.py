@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.state import EngineState
 from hbcore.host.process import realtime
@@ -44,7 +46,11 @@ class PriorityBoost:
 
 def _has_silent_owner(state: EngineState, now_ns: int) -> bool:
     """True if a group that should fail over is held by a peer that is silent, and not known to be off."""
-    silent = {peer.name for peer in state.peers.values() if peer.is_late(now_ns) and not (peer.left or peer.fenced)}
+    silent = {
+        peer.name
+        for peer in state.peers.values()
+        if peer.is_late(now_ns) and not off.permits(state, peer, Purpose.STOP_WAITING, now_ns)
+    }
     if not silent:
         return False
     managed = (group for group in state.groups.values() if state.is_enabled(group.name) and not group.frozen)

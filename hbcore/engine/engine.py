@@ -19,6 +19,7 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
+from hbcore.engine.membership.off import OFF_OVERRIDE
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
@@ -158,7 +159,9 @@ class Engine:
                 membership.may_start_alone = off.may_start_alone
         # A node that was confirmed off may have returned, and forced quorum, while this one was down.
         overrides = (
-            override for override in stored.overrides if resumed or override.kind not in ("off", IGNORE_ARP_OVERRIDE)
+            override
+            for override in stored.overrides
+            if resumed or override.kind not in (OFF_OVERRIDE, IGNORE_ARP_OVERRIDE)
         )
         self.state = EngineState(
             node_name,

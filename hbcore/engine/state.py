@@ -14,7 +14,9 @@ from msgspec import Struct
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
 from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import (
@@ -42,7 +44,6 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.timing import (
     NO_TIMERS,
-    WATCHDOG_RESET_NS,
     LeaseTiming,
     TakeoverTimers,
     address_lifetime_s,
@@ -285,7 +286,7 @@ class EngineState:
         clean shutdown proves that they run nothing.
         """
         absent = self.absent_nodes(now_ns) if self.quorum_forced else []
-        return [name for name in absent if not self.is_confirmed_off(self.peers[name])]
+        return [name for name in absent if not off.permits(self, self.peers[name], Purpose.FORCE_QUORUM, now_ns)]
 
     def encode_vote(self, node: str) -> int:
         """Encode a vote as in heartbeats: the node's 1-based position in the sorted node list, or 0 for ""."""
@@ -331,18 +332,6 @@ class EngineState:
         """Return the names of the peers that are heard, whether or not they hear this node."""
         return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
 
-    def is_confirmed_off(self, peer: PeerView, incarnation: int = 0) -> bool:
-        """True if a fence device or an operator has confirmed that the peer is off, and that still applies.
-
-        The confirmation must cover both `incarnation` and the latest incarnation (run of hbcored) that was heard.
-        """
-        confirmed_incarnation = self.overrides.value("off", peer.name)
-        return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
-
-    def is_known_off(self, peer: PeerView) -> bool:
-        """True if the peer is confirmed off, either on this node or by an override that a majority replicates."""
-        return peer.fenced or self.is_confirmed_off(peer)
-
     def unreachable_for_ns(self, peer: PeerView, group: Group, now_ns: int) -> int:
         """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
         if not self.uses_majority and group.environment.device in group.environment.no_carrier:
@@ -357,24 +346,6 @@ class EngineState:
     def has_grace_expired(self, peer: PeerView, group: Group, now_ns: int) -> bool:
         """True if the peer has been unreachable for the grace period. This alone never permits a start."""
         return peer.unreachable_since_ns > 0 and self.unreachable_for_ns(peer, group, now_ns) >= peer.grace_ns
-
-    def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
-        """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it.
-
-        The watchdog does not count for a node with a fence device, because a paused machine's watchdog is paused too.
-        """
-        if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN):
-            return False
-        if self.is_confirmed_off(peer, incarnation):
-            return True
-        peer_report = peer.group_report(group.wire_id)
-        return (
-            peer_report is not None
-            and peer_report.armed
-            and peer.name not in self.config.fenceable_nodes
-            and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
-            and self.has_grace_expired(peer, group, now_ns)
-        )
 
     def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
         """Return the lost nodes that may be running an exclusive group that has no live owner. Majority mode only.
@@ -397,7 +368,8 @@ class EngineState:
         return [
             name
             for name, peer_report in self.peer_reports(group).items()
-            if peer_report.state in ACTIVE_STATES and not self.is_down(self.peers[name], group, now_ns)
+            if peer_report.state in ACTIVE_STATES
+            and not off.permits(self, self.peers[name], Purpose.TAKE_OVER, now_ns, group)
         ]
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
@@ -409,7 +381,10 @@ class EngineState:
         return [
             name
             for name, peer in self.peers.items()
-            if name in unfenced or (self._is_unprobed(peer, group, now_ns) and not self.is_down(peer, group, now_ns))
+            if name in unfenced
+            or (
+                self._is_unprobed(peer, group, now_ns) and not off.permits(self, peer, Purpose.TAKE_OVER, now_ns, group)
+            )
         ]
 
     def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -786,12 +761,12 @@ class EngineState:
         macs = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:MAX_STORED_MACS]
         groups = tuple(group.to_stored() for group in self.groups.values())
         peer_off = None
-        if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
+        if not self.uses_majority and (confirmation := self.peer.confirmation):  # a majority has an override instead
             peer_off = StoredConfirmation(
-                peer.name,
+                self.peer.name,
                 self.membership.incarnation,
-                peer.fenced_ns,
-                peer.fenced_by_device,
+                confirmation.serial,
+                confirmation.by_device,
                 self.membership.may_start_alone,
             )
         keys = self.exclusive_keys + self.former_exclusive_keys

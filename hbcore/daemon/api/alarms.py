@@ -33,7 +33,8 @@ from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import MonitorFinding
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import dependents, health
 from hbcore.engine.policy.two_node_table import PeerState
@@ -223,7 +224,11 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         since = peer.links[name].heard_ns
         reason = coded(code, **args)
         alarm("alarm-no-heartbeat", name, since, severity, node=peer.name, link=name, reason=reason)
-    if peer.fence_attempt.error and contact is PeerState.LOST and not state.is_known_off(peer):
+    if (
+        peer.fence_attempt.error
+        and contact is PeerState.LOST
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ):
         code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:

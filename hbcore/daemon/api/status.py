@@ -59,7 +59,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, ResourceState
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.policy import eligibility, health, interruption, replication
@@ -176,7 +177,7 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
         contact="self" if peer is None else contact.value,
         incarnation=incarnation,
         version=release,
-        reasons=list(_explain_node(state, name, node_state, contact)),
+        reasons=list(_explain_node(state, name, node_state, contact, now_ns)),
         failures=failures,
         connectivity=CONNECTIVITY_LABELS[worst],
         unreachable=inputs.unreachable.get(name),
@@ -188,7 +189,9 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
     )
 
 
-def _explain_node(state: EngineState, name: str, node_state: NodeState, contact: PeerState) -> Iterator[Message]:
+def _explain_node(
+    state: EngineState, name: str, node_state: NodeState, contact: PeerState, now_ns: int
+) -> Iterator[Message]:
     override = state.overrides.get("mode", name)
     if node_state == "standby" and override is not None:
         code = "standby-because" if override.reason else "standby-by"
@@ -198,7 +201,7 @@ def _explain_node(state: EngineState, name: str, node_state: NodeState, contact:
         return
     if peer.left:
         yield make_message("node-stopped", node=name)
-    if contact is PeerState.LOST and state.is_known_off(peer):
+    if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
 
 
@@ -392,7 +395,7 @@ def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, Ch
 def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a lost node that may be running the exclusive group, or "" if there is none. Majority mode only."""
     holders = state.silent_holders(group, now_ns) if state.uses_majority else []
-    names = [peer.name for peer in holders if not state.is_down(peer, group, now_ns)]
+    names = [peer.name for peer in holders if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)]
     return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
 
 

@@ -35,7 +35,7 @@ class Replica(Struct):
         disconnected_ns: Since when DRBD has been seen to have no connection.
         void_attempt: The current attempt to fence the peer, if DRBD has connected since it began; otherwise 0.
         resumed_ns: When I/O was last seen to resume.
-        spent_proof: The proof that the peer is off which no longer counts (see `replication.find_off_proof`).
+        spent_proof: The proof that the peer is off which no longer counts (see `off.find_power_loss`).
         confirmed_until_ns: Until when an operator permits a promotion although the data may be stale.
         request: The latest call of the fence-peer handler.
         peer_protected: The peer's DRBD configuration was protected when the peer last reported on it.

@@ -5,6 +5,7 @@
 - `connectivity`: one `ConnectivityCheck` per ping node or gateway, built from ping replies. It determines whether this
   node's own network works.
 - `quorum` counts votes, and `grace` measures how long a peer has been unreachable.
+- `off` answers whether a peer is off, from a table of what each kind of proof permits.
 
 The views and checks are updated from the events that pulse sends and are read by `hbcore.engine.policy`, which makes
 the decisions. While nothing changes ("steady state"), pulse does not forward routine heartbeats and ping replies; the

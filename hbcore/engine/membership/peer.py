@@ -12,6 +12,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.off import Confirmation
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.events import HeartbeatReceived
@@ -151,10 +152,7 @@ class PeerView(Struct):
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
     known_lost_ns: int = 0  # when the peer was last known to be lost; set at a local stall
-    fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
-    fenced_ns: int = 0  # when that was confirmed
-    fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
-    confirmed_by_operator: bool = False  # the latest confirmation was an operator's, possibly after a device's
+    confirmation: Confirmation | None = None  # the local confirmation that the peer is off
     unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
     created_ns: int = 0  # when this daemon created the view
@@ -207,7 +205,7 @@ class PeerView(Struct):
         if event.at_ns >= self.stall_end_ns:
             self.stall_end_ns = self.first_stall_end_ns = 0
         # A heartbeat disproves any confirmation that the peer is off.
-        self.fenced_incarnation, self.fenced_by_device = -1, False
+        self.confirmation = None
         if two_way:
             if not self.two_way_since_ns or event.at_ns - self.two_way_ns >= self.lease.lease_ns or restarted:
                 self.two_way_since_ns = event.at_ns
@@ -383,14 +381,8 @@ class PeerView(Struct):
 
     def confirm_off(self, at_ns: int, *, by_device: bool) -> None:
         """Record that the peer is confirmed to be powered off. Any later heartbeat from it revokes the confirmation."""
-        self.fenced_by_device = by_device or (self.fenced and self.fenced_by_device)
-        self.fenced_incarnation, self.fenced_ns = self.incarnation, at_ns
-        self.confirmed_by_operator = not by_device
-
-    @property
-    def fenced(self) -> bool:
-        """True if the operator or a fence device confirmed that the peer is off, and it has not been heard since."""
-        return self.fenced_incarnation == self.incarnation
+        was_fenced = self.confirmation is not None and self.confirmation.by_device
+        self.confirmation = Confirmation(at_ns, self.incarnation, by_device or was_fenced, by_operator=not by_device)
 
     def group_history(self, wire_id: int) -> PeerGroupHistory:
         """Return the peer's history for a group, creating it on first use."""

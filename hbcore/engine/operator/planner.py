@@ -25,7 +25,8 @@ from hbcore.engine.groups.blockers import (
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import (
     FROZEN_OVERRIDE,
@@ -785,7 +786,7 @@ def _forecast_fencing(state: EngineState, group: Group, now_ns: int) -> Iterator
     if owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
         return
     peer = state.peers[owner]
-    if peer.state(now_ns) is PeerState.LOST and not state.is_known_off(peer):
+    if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield PlanStep("mode", owner, owner, code="plan-fence-first", args=(("node", owner),))
 
 
@@ -989,7 +990,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
             elif blocker != Blocker.REPLICA_PEER_UNFENCED:
                 steps.append(PlanStep("blocked", name, node, code=blocker))
-        overrides.append(("off", command.node, incarnation, 0))
+        overrides.append((OFF_OVERRIDE, command.node, incarnation, 0))
         return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
     steps += _forecast_lone_starts(state, now_ns)
     warnings += _warn_of_missed_changes(state)
@@ -1038,7 +1039,7 @@ def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
         if (
             state.uses_majority
             and group.address_probe.peer_host_answered
-            and not state.is_confirmed_off(state.peers[node])
+            and not off.permits(state, state.peers[node], Purpose.TAKE_OVER, now_ns)
         ):
             base_ips = abbreviate_names(group.address_probe.peer_base_ips)
             raise CommandRefusedError("fence-vip-responds", node=node, group=group.name, ip=base_ips)
@@ -1058,7 +1059,11 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
             return False
         if group.frozen or group.takeover_delayed or eligibility.find_replica_obstacle(state, group, now_ns):
             return False
-        holders = {peer.name for peer in state.silent_holders(group, now_ns) if not state.is_down(peer, group, now_ns)}
+        holders = {
+            peer.name
+            for peer in state.silent_holders(group, now_ns)
+            if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)
+        }
         prerequisites = (*group.definition.starts_after, *group.definition.runs_with)
         awaited = [other for other in prerequisites if not state.running_node(other, now_ns)]
         return bool(holders or awaited) and holders <= {lost_node} and all(map(will_start, awaited))
@@ -1124,7 +1129,11 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     if refusal := forced_quorum.find_refusal(state, now_ns):
         raise CommandRefusedError(refusal[0], **refusal[1])
     absent, stale = state.absent_nodes(now_ns), forced_quorum.find_stale_confirmations(state, now_ns)
-    unfenced = [name for name in absent if name in stale or not state.is_confirmed_off(state.peers[name])]
+    unfenced = [
+        name
+        for name in absent
+        if name in stale or not off.permits(state, state.peers[name], Purpose.FORCE_QUORUM, now_ns)
+    ]
     steps = [PlanStep("mode", node, node, "", -1, "mode-forced", (("node", node),))]
     steps += [
         PlanStep("mode", name, name, "", -1, "declared-off", (("node", name),))
@@ -1145,7 +1154,7 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
     if unfenced and any(group.exclusive for group in waiting):
         warnings.append(("force-needs-fencing", (("nodes", ", ".join(unfenced)),)))
-    overrides = [("off", name, "", 0) for name in stale]
+    overrides = [(OFF_OVERRIDE, name, "", 0) for name in stale]
     overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))
     expected = tuple((step.subject, node) for step in steps if step.kind == "start")
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
@@ -1176,7 +1185,11 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
     steps = [PlanStep("start", group.name, node)]
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if is_silent and other in state.config.fenceable_nodes and not state.is_known_off(peer):
+    if (
+        is_silent
+        and other in state.config.fenceable_nodes
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ):
         steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
     return CommandPlan(
         command,

@@ -14,14 +14,15 @@ from msgspec import Struct, field
 from hbcore.engine.groups.blockers import REPLICA_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
 from hbcore.engine.policy import eligibility, health, maintenance
 from hbcore.engine.policy.target_placement import find_target
-from hbcore.engine.policy.two_node_table import PeerState, VipStatus
+from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
@@ -371,7 +372,7 @@ def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> b
 def _may_run_on_absent_node(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
     if state.uses_majority:  # a non-exclusive group ends with its lease, which needs the votes of this majority
         return peer.name in state.nodes_not_stopped(group, now_ns)
-    if peer.left or peer.fenced:
+    if off.permits(state, peer, Purpose.STOP_WAITING, now_ns):
         return False
     probe = group.address_probe
     if probe.peer_host_answered:  # the peer is up but misses the command, so it takes over what stops here
@@ -430,13 +431,12 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     command = pending.plan.command
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
-    is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT)
     has_rebooted = command.device and 0 < attempt.incarnation < peer.incarnation  # possibly within the deadtime
     if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
         yield _unmet("fence-pending", node=peer.name)
     elif command.device and attempt.error:
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
-    elif has_rebooted or (is_silent and state.is_known_off(peer)):
+    elif has_rebooted or off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)

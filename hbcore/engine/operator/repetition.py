@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
@@ -105,20 +105,20 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
             yield CommandPlan(command, returns=undo.list_returns(command.restore))
         case "force-already" if state.quorum_forced:
             yield in_force()
-        case "" if command.verb is CommandVerb.FENCE and not command.device and _is_confirmed_off(state, node, now_ns):
+        case "" if command.verb is CommandVerb.FENCE and not command.device and _is_redundant(state, node, now_ns):
             if all(state.overrides.value(kind, subject) == value for kind, subject, value, _ in plan.overrides):
                 yield plan
 
 
-def _is_confirmed_off(state: EngineState, node: str, now_ns: int) -> bool:
+def _is_redundant(state: EngineState, node: str, now_ns: int) -> bool:
     """True if confirming again that the node is off adds nothing. Forcing quorum needs a recent confirmation."""
-    if replication.awaits_off_proof(state, node, now_ns):
+    if off.find_confirmation(state, state.peers[node]) is None or replication.awaits_off_proof(state, node, now_ns):
         return False
     if not state.uses_majority:
-        return state.peers[node].fenced and not state.has_started_alone
+        return not state.has_started_alone
     has_majority = quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     is_recent = node not in forced_quorum.find_stale_confirmations(state, now_ns)
-    return state.is_confirmed_off(state.peers[node]) and (has_majority or is_recent)
+    return has_majority or is_recent
 
 
 def _list_managed(state: EngineState) -> list[Group]:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from hbcore.engine.policy.clearance import runs_nothing
+from hbcore.engine.membership import off
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
@@ -108,7 +108,7 @@ def _check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns
 def _list_unaccounted_nodes(state: EngineState, now_ns: int) -> list[str]:
     """Return the servers that are out of contact and may run something, and the `EngineState.unfenced_nodes`."""
     silent = [peer for peer in state.server_peers if not peer.is_in_contact(now_ns)]
-    unaccounted = {peer.name for peer in silent if not runs_nothing(state, peer, now_ns)}
+    unaccounted = {peer.name for peer in silent if not off.runs_nothing(state, peer, now_ns)}
     return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
 
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import IGNORE_ARP_OVERRIDE, REACHABLE_STATES, EngineState
 from hbcore.model.events import ProbeFinished
@@ -28,9 +30,10 @@ def _is_impersonated(state: EngineState, peer: PeerView, now_ns: int) -> bool:
         return False
     if state.config.trusts_arp:
         incarnation = state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name)
-        return incarnation.isdecimal() and int(incarnation) >= peer.incarnation and state.is_known_off(peer)
+        is_ignored = incarnation.isdecimal() and int(incarnation) >= peer.incarnation
+        return is_ignored and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
     # A peer that has left is not fenced. If it has restarted unnoticed, it starts nothing without fencing or votes.
-    return state.is_known_off(peer) or peer.left
+    return off.runs_nothing(state, peer, now_ns)
 
 
 def is_evidence(state: EngineState, mac: bytes, now_ns: int) -> bool:

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.config import GroupDef, Resource
@@ -143,7 +145,7 @@ def list_awaited_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
         return [name for name in sorted(state.peers) if _may_overlap(state, state.peers[name], group, now_ns)]
     outdated = [name for name, peer in state.peers.items() if _find_applied_report(state, peer, group) is None]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
-        return [name for name in outdated if not runs_nothing(state, state.peers[name], now_ns)] or outdated
+        return [name for name in outdated if not off.runs_nothing(state, state.peers[name], now_ns)] or outdated
     servers = state.server_peers
     unfenced = state.unfenced_nodes(now_ns)
     return [peer.name for peer in servers if peer.name in unfenced or not _is_accounted_for(state, peer, group, now_ns)]
@@ -198,7 +200,7 @@ def _may_still_answer(state: EngineState, peer: PeerView, group: Group, now_ns: 
 
     Its last report does not tell what it runs by now, because other nodes may have heard it for much longer.
     """
-    if runs_nothing(state, peer, now_ns):
+    if off.runs_nothing(state, peer, now_ns):
         return False
     if state.uses_majority and state.is_lost_to_majority(peer, now_ns):
         lost_ns = max(peer.lost_at_ns(), peer.unreachable_since_ns + state.lease.deadtime_ns)
@@ -221,20 +223,12 @@ def needs_probe(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the server cannot be running the group's new resources, except as the group's owner."""
-    if runs_nothing(state, peer, now_ns):
+    if off.runs_nothing(state, peer, now_ns):
         return True
     report = _find_applied_report(state, peer, group)
     if report is None:
         return False
     return report.state is not GroupRunState.UNKNOWN and not (group.is_owner and report.state in ACTIVE_STATES)
-
-
-def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer has left or is confirmed off.
-
-    A watchdog proves nothing here. It fires only for the groups that are exclusive in the peer's own version.
-    """
-    return peer.state(now_ns) not in REACHABLE_STATES and (peer.left or state.is_known_off(peer))
 
 
 def may_become_exclusive(state: EngineState, group: Group) -> bool:
@@ -284,7 +278,7 @@ def _is_version_distributed(state: EngineState, now_ns: int) -> bool:
     outdated = [peer for peer in state.peers.values() if peer.report.config_version.number < number]
     if state.uses_majority and len(state.config.nodes) - len(outdated) < state.majority:
         return False
-    return all(peer.name in state.config.witnesses or runs_nothing(state, peer, now_ns) for peer in outdated)
+    return all(peer.name in state.config.witnesses or off.runs_nothing(state, peer, now_ns) for peer in outdated)
 
 
 def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -304,7 +298,11 @@ def list_nodes_to_fence(state: EngineState, group: Group, now_ns: int) -> list[s
     if not live_peers.isdisjoint(state.active_nodes(group, now_ns)):
         return []
     peers = [state.peers[node] for node in list_obstacles(state, group, now_ns) if node not in live_peers]
-    peers = [peer for peer in peers if peer.name in state.config.resource_nodes and not state.is_known_off(peer)]
+    peers = [
+        peer
+        for peer in peers
+        if peer.name in state.config.resource_nodes and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ]
     if all(peer.name in state.config.fenceable_nodes and peer.unreachable_since_ns for peer in peers):
         return [peer.name for peer in peers]
     return []

@@ -14,6 +14,7 @@ from hbcore.engine.groups.blockers import (
 )
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import constraints, dependents, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
@@ -229,8 +230,8 @@ def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> boo
 
     See docs/decisions/0003, point 4.
     """
-    confirmations = (state.overrides.get("off", peer.name) for peer in state.silent_holders(group, now_ns))
-    return any(off is not None and off.value and off.by not in state.config.nodes for off in confirmations)
+    confirmations = (off.find_replicated(state, peer) for peer in state.silent_holders(group, now_ns))
+    return any(confirmation is not None and confirmation.by_operator for confirmation in confirmations)
 
 
 def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -22,7 +22,8 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import clearance, eligibility, influence, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
@@ -106,7 +107,7 @@ def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
     fencer_name = state.overrides.value(FENCING_OVERRIDE, target)
     if fencer_name != state.node_name or target not in state.peers:
         fencer = state.peers.get(fencer_name)
-        return fencer is None or fencer.left or fencer.fenced or _is_silent_and_off(state, fencer, now_ns)
+        return fencer is None or off.permits(state, fencer, Purpose.END_ITS_FENCING, now_ns)
     peer = state.peers[target]
     if peer.fence_attempt.announced:
         return not peer.fence_attempt.started_ns and not peer.fence_attempt.confirmed_off_ns
@@ -114,10 +115,6 @@ def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
     return all(
         now_ns - peer.created_ns >= device.timeout_ns for device in state.config.fencing if device.node == target
     )
-
-
-def _is_silent_and_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    return peer.state(now_ns) is PeerState.LOST and state.is_confirmed_off(peer)
 
 
 def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
@@ -174,14 +171,14 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
     for peer in state.peers.values():
         if state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:
             state.overrides.withdraw(IGNORE_ARP_OVERRIDE, peer.name, now_s=state.unix_s(now_ns), by=state.node_name)
-        override = state.overrides.get("off", peer.name) if state.uses_majority else None
+        override = state.overrides.get(OFF_OVERRIDE, peer.name) if state.uses_majority else None
         if override is None or not override.value or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
             continue
-        if state.is_confirmed_off(peer):
+        if off.is_replicated(state, peer):
             state.log.append(
                 LogEvent("confirm-off-revoked", (("node", peer.name), ("by", override.by)), "error", "fence", peer.name)
             )
-        state.overrides.put("off", peer.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+        state.overrides.put(OFF_OVERRIDE, peer.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
 
 
 def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
@@ -202,9 +199,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
     silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
     if silent and state.uses_majority:
         now_s = state.unix_s(now_ns)
-        state.overrides.put(
-            "off", peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name, reason="", expires_s=0
-        )
+        state.overrides.put(OFF_OVERRIDE, peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name)
     elif silent and peer.incarnation == attempt.incarnation:
         peer.confirm_off(now_ns, by_device=True)
         for group in state.groups.values():  # earlier replies came from a machine that is off now
@@ -360,7 +355,9 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     contact = peer.state(now_ns)
     if contact is PeerState.LOST and peer.name in clearance.list_nodes_to_fence(state, group, now_ns):
         return True
-    if not state.needs_off_proof(group) or contact is PeerState.NEVER_SEEN or state.is_known_off(peer):
+    if not state.needs_off_proof(group) or contact is PeerState.NEVER_SEEN:
+        return False
+    if off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         return False
     is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
     if group.is_owner and not is_vetoed:

@@ -8,7 +8,8 @@ replaces fencing: see `EngineState.unfenced_nodes`.
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import OFF_OVERRIDE
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
@@ -71,8 +72,8 @@ def find_stale_confirmations(state: EngineState, now_ns: int) -> list[str]:
     oldest_s = max(state.unix_s(state.membership.quorum_seen_ns), state.unix_s(now_ns) - CONFIRMATION_MAX_AGE_S)
     return [
         name
-        for name in state.peers
-        if (off := state.overrides.get("off", name)) is not None and off.value and off.at_s < oldest_s
+        for name, peer in state.peers.items()
+        if (confirmation := off.find_replicated(state, peer)) is not None and confirmation.predates(oldest_s)
     ]
 
 
@@ -115,7 +116,7 @@ def update(state: EngineState, now_ns: int) -> None:
     now_s = state.unix_s(now_ns)
     state.overrides.put(FORCED_QUORUM_OVERRIDE, state.node_name, "", now_s=now_s, by=state.node_name)
     if not state.uses_majority:  # two-node mode would never revoke this confirmation
-        state.overrides.put("off", state.peer.name, "", now_s=now_s, by=state.node_name)
+        state.overrides.put(OFF_OVERRIDE, state.peer.name, "", now_s=now_s, by=state.node_name)
     state.log.append(LogEvent("forced-quorum-ended", kind="node", about=state.node_name))
 
 

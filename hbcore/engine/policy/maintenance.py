@@ -14,7 +14,8 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
@@ -58,12 +59,10 @@ def find_unfrozen_peers(state: EngineState, group: Group, now_ns: int) -> list[s
     """
     frozen = [name for name, peer in state.peers.items() if _has_frozen(state, peer, group, now_ns)]
     has_majority = not state.uses_majority or quorum.is_real_majority(state, frozen)
-    return [
-        name
-        for name, peer in state.peers.items()
-        if name not in frozen
-        and not (has_majority and (name in state.config.witnesses or peer.left or _is_off(state, peer, now_ns)))
-    ]
+    awaited = list(state.peers.values())
+    if has_majority:
+        awaited = [peer for peer in _list_powered_servers(state, now_ns) if not peer.left]
+    return [peer.name for peer in awaited if peer.name not in frozen]
 
 
 def find_unfrozen_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -77,17 +76,13 @@ def _has_frozen(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
     return report is not None and report.frozen and _is_in_sync(state, peer, now_ns)
 
 
+def _list_powered_servers(state: EngineState, now_ns: int) -> list[PeerView]:
+    """Return the other servers on which the administrator may have started a service."""
+    return [peer for peer in state.server_peers if not off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns)]
+
+
 def _is_in_sync(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     return peer.state(now_ns) is PeerState.TWO_WAY and peer.report.overrides_digest == state.overrides.digest()
-
-
-def _is_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer is silent and confirmed off.
-
-    A watchdog proves nothing here, because a frozen group does not arm it. Nor does a clean shutdown of hbcored,
-    because the administrator may have started the service on that machine since.
-    """
-    return peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and state.is_known_off(peer)
 
 
 def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> bool:
@@ -146,7 +141,7 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
     instances = find_instances(state, group, now_ns)
     if len(instances) > 1:
         return DUPLICATE, instances
-    servers = [peer for peer in state.server_peers if not _is_off(state, peer, now_ns)]
+    servers = _list_powered_servers(state, now_ns)
     probing = [] if group.lifecycle.fully_probed else [state.node_name]
     silent = []
     for peer in servers:
@@ -165,7 +160,7 @@ def find_unknown_group_obstacle(state: EngineState, name: str, now_ns: int) -> t
 
     These are the silent servers that are not confirmed off, or else those that still report the group.
     """
-    servers = [peer for peer in state.server_peers if not _is_off(state, peer, now_ns)]
+    servers = _list_powered_servers(state, now_ns)
     if silent := [peer.name for peer in servers if peer.state(now_ns) not in REACHABLE_STATES]:
         return UNACCOUNTED, silent
     if holders := [peer.name for peer in servers if peer.group_report(compute_group_id(name)) is not None]:
@@ -203,7 +198,9 @@ def _may_end_without_instance(state: EngineState, group: Group, now_ns: int) -> 
     if not state.is_witness:
         return True
     servers = state.peer_reports(group).keys() & state.config.resource_nodes
-    return group.is_removed and all(_is_off(state, state.peers[name], now_ns) for name in servers)
+    return group.is_removed and all(
+        off.permits(state, state.peers[name], Purpose.ASSUME_POWERED_OFF, now_ns) for name in servers
+    )
 
 
 def _may_check_rise(group: Group, now_ns: int) -> bool:

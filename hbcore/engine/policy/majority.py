@@ -15,7 +15,8 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, eligibility
 from hbcore.engine.policy.forced_quorum import elect_self
@@ -153,7 +154,7 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
         return report is not None and report.digest == group.digest and not report.frozen
-    return peer.left or state.is_down(peer, group, now_ns)
+    return peer.left or off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)
 
 
 def _track_candidate(peer: PeerView, group: Group) -> None:
@@ -253,12 +254,11 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     """
     peer = state.peers[group.election.vote]
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if not silent or state.is_confirmed_off(peer, group.election.incarnation):
+    watched = group if group.exclusive else None
+    if not silent or off.permits(state, peer, Purpose.TAKE_OVER, now_ns, watched, group.election.incarnation):
         return True
     if group.exclusive:
-        return state.is_down(peer, group, now_ns, group.election.incarnation) or _is_vote_superseded(
-            state, group, now_ns
-        )
+        return _is_vote_superseded(state, group, now_ns)
     report = peer.group_report(group.wire_id)
     expired = now_ns - peer.lost_at_ns() >= state.address_lifetime_ns(peer)
     return report is None or report.armed or not group.definition.addresses or expired

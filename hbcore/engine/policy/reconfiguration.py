@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import admission
 from hbcore.engine.policy.two_node_table import PeerState
@@ -64,7 +66,7 @@ def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int
     does not matter. Neither do lost peers that cannot form a majority.
     """
     peers = [state.peers[state.config.name_of(index)] for index in unaware]
-    peers = [peer for peer in peers if not _is_safely_removable(state, peer, now_ns)]
+    peers = [peer for peer in peers if not off.permits(state, peer, Purpose.RECONFIGURE, now_ns)]
     if state.uses_majority and len(state.config.nodes) - len(peers) >= state.majority:
         peers = [peer for peer in peers if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN)]
     return [peer.name for peer in peers]
@@ -117,11 +119,11 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
     if any(peer.last_header is not None and peer.report.config_digest == digest for peer in state.peers.values()):
         return "", ""
     for name in sorted(removed):
-        if not _is_safely_removable(state, state.peers[name], now_ns):
+        if not off.permits(state, state.peers[name], Purpose.RECONFIGURE, now_ns):
             return "reload-node-not-stopped", name
     forced = bool(state.find_forced_node(now_ns))
     for name, peer in state.peers.items():
-        if name in removed or (forced and _is_safely_removable(state, peer, now_ns)):
+        if name in removed or (forced and off.permits(state, peer, Purpose.RECONFIGURE, now_ns)):
             continue
         if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < state.lease.deadtime_ns:
             return "reload-node-unreachable", name
@@ -130,15 +132,6 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
         if state.uses_majority and (group := _find_vote_disagreement(state, peer)):
             return "reload-owner-disputed", group
     return "", ""
-
-
-def _is_safely_removable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer runs nothing and its votes are void: it left a deadtime ago, or is confirmed off."""
-    peer_state = peer.state(now_ns)
-    left = peer_state is PeerState.LEFT and now_ns - peer.left_ns >= state.lease.deadtime_ns
-    return left or (
-        peer_state in (PeerState.LOST, PeerState.NEVER_SEEN) and (state.is_confirmed_off(peer) or peer.fenced)
-    )
 
 
 def _find_vote_disagreement(state: EngineState, peer: PeerView) -> str:

@@ -16,10 +16,10 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.replicas import ExclusionRequest, Replica
 from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication_rules as rules
 from hbcore.engine.policy.replication_rules import ExclusionStep, ReplicaInputs
-from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, StaleData
 from hbcore.model.effects import OutdateReplica
@@ -90,38 +90,20 @@ def find_peer(state: EngineState, group: Group) -> PeerView:
     return next(state.peers[node] for node in group.definition.prefer if node != state.node_name)
 
 
-def find_off_proof(state: EngineState, peer: PeerView, now_ns: int) -> int:
-    """Return a number that identifies the current confirmation that the peer is off, or 0 if there is none.
-
-    Only a loss of power counts, because a replica is unverified after a boot (R5). A node that has lost its access to
-    shared disks keeps running, and so does one that stopped the group before its watchdog fired.
-    """
-    if peer.state(now_ns) not in (PeerState.LOST, PeerState.LEFT):
-        return 0
-    if state.uses_majority:
-        off = state.overrides.get("off", peer.name)
-        if off is None or not state.is_confirmed_off(peer):
-            return 0
-        proof = off.version
-    else:
-        proof = peer.fenced_ns if peer.fenced else 0
-    return proof if not _is_proved_by_device(state, peer) or state.config.has_power_fencing(peer.name) else 0
-
-
 def spend_device_proof(state: EngineState, peer: PeerView, now_ns: int) -> None:
     """Keep a fence device's existing confirmation that the peer is off from counting for any replica."""
     if _is_proved_by_device(state, peer):
         for group, replica in iter_replicas(state):
             if find_peer(state, group) is peer:
-                replica.spent_proof = find_off_proof(state, peer, now_ns)
+                replica.spent_proof = off.find_power_loss(state, peer, now_ns)
 
 
 def _has_fresh_proof(state: EngineState, replica: Replica, peer: PeerView, now_ns: int) -> bool:
     """True if the peer was confirmed off after DRBD last connected to it. Each confirmation is used only once."""
-    if find_off_proof(state, peer, now_ns) in (0, replica.spent_proof):
+    confirmation = off.find_confirmation(state, peer)
+    if confirmation is None or off.find_power_loss(state, peer, now_ns) in (0, replica.spent_proof):
         return False
-    off = state.overrides.get("off", peer.name) if state.uses_majority else None  # it may have been replicated late
-    return off is None or not replica.connected_ns or off.at_s >= state.unix_s(replica.connected_ns)
+    return not replica.connected_ns or not confirmation.predates(state.unix_s(replica.connected_ns))
 
 
 def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: int) -> ReplicaInputs:
@@ -155,10 +137,8 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
 
 def _is_proved_by_device(state: EngineState, peer: PeerView) -> bool:
     """True if the latest confirmation that the peer is off came from a fence device, not from an operator."""
-    if not state.uses_majority:
-        return peer.fenced_by_device and not peer.confirmed_by_operator
-    off = state.overrides.get("off", peer.name)
-    return off is not None and off.by in state.config.nodes
+    confirmation = off.find_confirmation(state, peer)
+    return confirmation is not None and not confirmation.by_operator
 
 
 def _is_report_current(state: EngineState, replica: Replica, peer: PeerView) -> bool:
@@ -325,7 +305,7 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
         replica.request.renewed_ns = now_ns
         return
     _log_state_change(group, replica, event.state, state.node_name, find_peer(state, group).name)
-    replica.record_state(event.state, find_off_proof(state, find_peer(state, group), now_ns), now_ns)
+    replica.record_state(event.state, off.find_power_loss(state, find_peer(state, group), now_ns), now_ns)
     if replica.unverified != (replica.name in state.unverified_replicas):
         state.unverified_replicas = tuple(sorted({replica.name}.symmetric_difference(state.unverified_replicas)))
     if isinstance(event, OutdateFinished):
@@ -367,7 +347,7 @@ def advance(state: EngineState, now_ns: int) -> Iterator[OutdateReplica]:
         if replica.request is not None and now_ns - replica.request.renewed_ns > REQUEST_TTL_NS:
             replica.request = None
         peer = find_peer(state, group)
-        replica.record_fencing(state.find_fence_attempt(peer.name), find_off_proof(state, peer, now_ns), now_ns)
+        replica.record_fencing(state.find_fence_attempt(peer.name), off.find_power_loss(state, peer, now_ns), now_ns)
         report = peer.group_report(group.wire_id)
         if report is not None and (report.replicas_protected or _is_probed(report)):
             replica.peer_protected = report.replicas_protected
@@ -399,7 +379,7 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
     request.result = _RESULTS.get(step)
     if request.result in (ExclusionResult.PEER_OUTDATED, ExclusionResult.PEER_OFF):
         peer = find_peer(state, group)
-        replica.spent_proof = find_off_proof(state, peer, now_ns)
+        replica.spent_proof = off.find_power_loss(state, peer, now_ns)
         group.log.add(f"replica-{request.result}", "warning", "failure", resource=replica.name, peer=peer.name)
     return request.token if step is ExclusionStep.ASK_PEER else ""
 

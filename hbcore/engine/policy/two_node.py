@@ -13,6 +13,8 @@ from hbcore.engine.groups.lifecycle import (
     GroupPhase,
     OwnershipLoss,
 )
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy import eligibility, ownership_transfer
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_inputs import decision_inputs
@@ -262,7 +264,7 @@ def _decide_as_non_owner(
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)
         group.log.add("takeover-canceled", "warning", row=row.name)
-    elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs):
+    elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs, now_ns):
         group.ownership.confirm(group.ownership.epoch, "found")
     return Wait()
 
@@ -283,7 +285,7 @@ def _is_obstructing_peer(state: EngineState, group: Group, inputs: DecisionInput
     )
 
 
-def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
     """True if hbcored has crashed under a group that it ran, and the silent peer has not taken that group over.
 
     Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
@@ -293,7 +295,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) ->
     has_kept_running = group.phase is GroupPhase.FOUND and lifecycle.is_managed and lifecycle.fully_running
     if not has_kept_running or not group.ownership.assigned or group.takeover_delayed:
         return False
-    if state.peer.heard_ns or _find_startup_doubt(state):
+    if state.peer.heard_ns or _find_startup_doubt(state, now_ns):
         return False
     return state.config.trusts_arp and inputs.vip is VipStatus.FREE
 
@@ -302,13 +304,14 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
     if group.phase not in UNSTARTED_PHASES:
         return "stopping"
-    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state)
+    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, now_ns)
     if code:
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
         return "waits-for-stop"
     # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
-    if now_ns < group.claim.backoff_until_ns and not (state.needs_off_proof(group) and state.peer.fenced_by_device):
+    has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer)
+    if now_ns < group.claim.backoff_until_ns and not has_fenced:
         return "peer-claim"
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS
@@ -318,13 +321,15 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     return ""
 
 
-def _find_startup_doubt(state: EngineState) -> str:
+def _find_startup_doubt(state: EngineState, now_ns: int) -> str:
     """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
     if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
         return "node-list-differs"
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
     # The peer would not wait for the end of the longer leases (docs/decisions/0040).
-    return "timing-unconfirmed" if is_longer and not state.peer.fenced else ""
+    if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns):
+        return "timing-unconfirmed"
+    return ""
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:

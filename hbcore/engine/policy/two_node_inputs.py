@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy import health
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.engine.state import EngineState
@@ -15,7 +17,7 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
     """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
     peer_state = state.peer.state(now_ns)
     # A machine that a device has fenced may be answering again because it has rebooted.
-    host_alive = False if state.peer.fenced_by_device else _is_peer_host_alive(state, group, now_ns)
+    host_alive = False if off.is_fenced_by_device(state, state.peer) else _is_peer_host_alive(state, group, now_ns)
     if state.peer.is_departure_stale(now_ns) and not group.is_owner:
         # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
         # reply, but runs no resources.
@@ -52,7 +54,7 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         neighbour_reachable=state.has_recent_neighbour_reply(group, now_ns),
         peer_loss_settled=group.settled,
         one_way_for_deadtime=state.peer.not_two_way_ns(now_ns) >= max(state.lease.deadtime_ns, state.peer.deadtime_ns),
-        fenced=state.peer.fenced and peer_state is PeerState.LOST,
+        fenced=off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns) and peer_state is PeerState.LOST,
         needs_fencing=state.needs_off_proof(group)
         and state.peer.state(now_ns) is PeerState.LOST
         and state.peer.name in state.config.fenceable_nodes,
@@ -84,7 +86,8 @@ def _is_peer_host_alive(state: EngineState, group: Group, now_ns: int) -> bool |
     """
     address_probe = group.address_probe
     if not state.peer_base_ips:
-        return not state.peer.fenced or address_probe.address_status(now_ns) in (VipStatus.PEER, VipStatus.UNKNOWN)
+        is_off = off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns)
+        return not is_off or address_probe.address_status(now_ns) in (VipStatus.PEER, VipStatus.UNKNOWN)
     if not group.environment.device:
         return True
     if address_probe.peer_host_seen_ns and now_ns - address_probe.peer_host_seen_ns <= state.lease.deadtime_ns:

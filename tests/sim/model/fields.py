@@ -192,10 +192,7 @@ FIELDS: dict[type, FieldSpec] = {
             "left_ns": int,
             "known_lost_ns": int,  # only the status reads it
             "heard_since_ns": int,  # matters only if the grace period is longer than the deadtime
-            "fenced_incarnation": lambda: -1,
-            "fenced_ns": int,
-            "fenced_by_device": bool,
-            "confirmed_by_operator": bool,
+            "confirmation": lambda: None,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
             "last_header": lambda: None,

@@ -14,9 +14,9 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.off import runs_nothing
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy.clearance import runs_nothing
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MS, SECOND, GroupDef

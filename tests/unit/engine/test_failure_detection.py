@@ -85,14 +85,14 @@ def test_repeated_short_stalls_add_at_most_one_deadtime() -> None:
 def test_power_off_confirmation_ends_with_any_heartbeat() -> None:
     peer = peer_view()
     peer.record_heartbeat(heartbeat_at(START))
-    assert not peer.fenced
-    peer.fenced_incarnation = peer.incarnation
-    assert peer.fenced
-    assert not peer.record_heartbeat(heartbeat_at(START + SECOND)) and not peer.fenced
-    peer.fenced_incarnation = peer.incarnation
-    assert peer.record_heartbeat(heartbeat_at(START + 2 * SECOND, incarnation=6)) and not peer.fenced
+    assert not peer.confirmation
+    peer.confirm_off(START, by_device=False)
+    assert peer.confirmation
+    assert not peer.record_heartbeat(heartbeat_at(START + SECOND)) and not peer.confirmation
+    peer.confirm_off(START, by_device=False)
+    assert peer.record_heartbeat(heartbeat_at(START + 2 * SECOND, incarnation=6)) and not peer.confirmation
     peer.record_heartbeat(heartbeat_at(START + 3 * SECOND, incarnation=1))
-    assert not peer.fenced
+    assert not peer.confirmation
 
 
 def test_link_records_round_trip_time_late_heartbeats_and_two_way_contact() -> None:

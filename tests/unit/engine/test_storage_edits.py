@@ -100,5 +100,5 @@ def test_completed_fence_outlasts_its_device() -> None:
     sim.node(2).load_config(with_agent(config, "fence_other"))
     sim.run(1)
     state = sim.state(2)
-    assert state.is_known_off(state.peer)
+    assert state.peer.confirmation is not None
     assert sim.writers() == [2]

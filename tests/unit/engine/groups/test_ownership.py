@@ -540,7 +540,7 @@ def test_standby_node_does_not_claim_even_from_a_fenced_peer() -> None:
     node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     node.run(3000)
     assert node.group.decision == "S0" and not node.group.is_owner, "a node in standby does not probe either"
-    node.engine.state.peer.fenced_incarnation = node.engine.state.peer.incarnation
+    node.engine.state.peer.confirm_off(node.now, by_device=False)
     node.run(1000)
     assert node.group.decision == "F1" and not node.group.is_owner
 

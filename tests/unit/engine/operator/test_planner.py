@@ -135,7 +135,7 @@ def test_command_completes_soon_after_it_takes_effect(
 def test_only_the_fence_command_confirms_a_lost_peer_as_off() -> None:
     sim = sim_in_state("node1 off")
     engine = sim.nodes[1].engine
-    assert engine is not None and not engine.state.peer.fenced
+    assert engine is not None and engine.state.peer.confirmation is None
     for command, fenced in (
         (("group-stop", "", "job"), False),
         (("group-start", "", "job"), False),
@@ -143,7 +143,7 @@ def test_only_the_fence_command_confirms_a_lost_peer_as_off() -> None:
     ):
         assert not sim.command(1, *command).refused
         sim.run(0.1)
-        assert engine.state.peer.fenced is fenced
+        assert bool(engine.state.peer.confirmation) is fenced
     logged = [(event.code, event.about) for event in sim.nodes[1].log_events if event.code.startswith("asked-")]
     assert logged == [("asked-group-stop", "job"), ("asked-group-start", "job"), ("asked-fence", A)]
 

@@ -22,7 +22,7 @@ def confirmed_off() -> TwoNodeSim:
 def is_confirmed(sim: TwoNodeSim) -> bool:
     engine = sim.nodes[1].engine
     assert engine is not None
-    return engine.state.peer.fenced
+    return engine.state.peer.confirmation is not None
 
 
 @pytest.mark.parametrize(("has_neighbors", "hosts"), [(True, ["node2"]), (False, [])])

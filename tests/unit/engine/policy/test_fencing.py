@@ -10,6 +10,7 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.membership import off
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
@@ -57,9 +58,9 @@ def test_fence_result_counts_only_for_the_current_incarnation() -> None:
     assert engine is not None
     peer = engine.state.peers["node1"]
     fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation - 1), sim.node(2).now)
-    assert not engine.state.is_confirmed_off(peer)
+    assert not off.is_replicated(engine.state, peer)
     fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation), sim.node(2).now)
-    assert engine.state.is_confirmed_off(peer)
+    assert off.is_replicated(engine.state, peer)
 
 
 def test_partitioned_pair_fences_only_one_node() -> None:

@@ -1,0 +1,184 @@
+"""Answer whether a peer is off, or otherwise known to run nothing.
+
+Silence proves nothing. There are four kinds of proof, and `PERMITS` says what each of them permits:
+
+- A *departure*: the peer's last heartbeat announced a clean shutdown of hbcored. Its machine may still be running.
+- A *local* `Confirmation` was received by this node. Any heartbeat from the peer revokes it. A pair has no other kind.
+- A *replicated* `Confirmation` is an override, so that all voters agree on it. It covers one run of hbcored on the
+  peer (its incarnation) and the earlier ones.
+- The peer's *watchdog* must have reset it. That applies only to a group for which the peer had armed it.
+
+`hbcore.engine.policy.fencing` obtains and revokes the confirmations.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec import Struct
+
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.model.timing import WATCHDOG_RESET_NS
+
+if TYPE_CHECKING:
+    from hbcore.engine.groups.group import Group
+    from hbcore.engine.membership.peer import PeerView
+    from hbcore.engine.state import EngineState
+
+OFF_OVERRIDE = "off"  # its subject is a node, and its value the incarnation that is confirmed to be off
+
+
+class Confirmation(Struct, frozen=True):
+    """The statement of a fence device or an operator that a node is off.
+
+    Attributes:
+        serial: Distinguishes it from earlier ones: the engine time of a local one, the version of a replicated one.
+        incarnation: The run of hbcored on that node to which it applies.
+        by_device: A fence device made it.
+        by_operator: An operator made it, or repeated that of a device.
+        at_s: The Unix time of a replicated one, which may arrive much later. None for a local one.
+    """
+
+    serial: int
+    incarnation: int
+    by_device: bool
+    by_operator: bool
+    at_s: int | None = None
+
+    def predates(self, unix_s: int) -> bool:
+        """True if this is a replicated confirmation that was made before `unix_s`."""
+        return self.at_s is not None and self.at_s < unix_s
+
+
+class Purpose(Enum):
+    """What a node wants to do without a peer."""
+
+    ASSUME_IDLE = auto()  # rely on it running no group of any version
+    ASSUME_POWERED_OFF = auto()  # rely on nothing running there, even if started by hand
+    SKIP_FENCING = auto()
+    TAKE_OVER = auto()  # withdraw a vote from it, and start its exclusive group
+    TAKE_OVER_IN_PAIR = auto()
+    FORCE_QUORUM = auto()  # start exclusive groups without a majority
+    RECONFIGURE = auto()  # change the node list or lengthen the leases
+    STOP_WAITING = auto()  # no longer expect it to answer
+    END_ITS_FENCING = auto()  # discard its announcement that it is fencing another node
+
+
+class AcceptedProofs(NamedTuple):
+    """For each kind of proof, the states of contact with the peer in which it counts."""
+
+    departure: tuple[PeerState, ...]
+    local: tuple[PeerState, ...]
+    replicated: tuple[PeerState, ...]
+    watchdog: tuple[PeerState, ...]
+    departure_deadtimes: int = 0  # the minimum age of a departure
+
+
+_NEVER = ()
+_LEFT = (PeerState.LEFT,)
+_LOST = (PeerState.LOST,)
+_SILENT = (PeerState.LOST, PeerState.NEVER_SEEN)
+_ALWAYS = tuple(PeerState)
+
+PERMITS = {
+    #                                          departure, local,        replicated,      watchdog
+    # A watchdog guards only the groups that are exclusive in the peer's own version, and not in maintenance.
+    Purpose.ASSUME_IDLE:        AcceptedProofs(_LEFT,  _SILENT,         _SILENT,         _NEVER),
+    # After a departure, DRBD keeps running, and the administrator may start a service.
+    Purpose.ASSUME_POWERED_OFF: AcceptedProofs(_NEVER, _LOST + _LEFT,   _LOST + _LEFT,   _NEVER),
+    Purpose.SKIP_FENCING:       AcceptedProofs(_NEVER, _ALWAYS,         _ALWAYS,         _NEVER),
+    # A node that departs releases its groups, so there is nothing to take from it.
+    Purpose.TAKE_OVER:          AcceptedProofs(_NEVER, _NEVER,          _SILENT,         _SILENT),
+    Purpose.TAKE_OVER_IN_PAIR:  AcceptedProofs(_NEVER, _ALWAYS,         _NEVER,          _NEVER),
+    # The absent nodes may have restarted, and formed a majority of their own.
+    Purpose.FORCE_QUORUM:       AcceptedProofs(_NEVER, _NEVER,          _SILENT + _LEFT, _NEVER),
+    # The votes of a node that has left remain valid for a deadtime.
+    Purpose.RECONFIGURE:        AcceptedProofs(_LEFT,  _SILENT,         _SILENT,         _NEVER, departure_deadtimes=1),
+    Purpose.STOP_WAITING:       AcceptedProofs(_LEFT,  _ALWAYS,         _NEVER,          _NEVER),
+    Purpose.END_ITS_FENCING:    AcceptedProofs(_LEFT,  _ALWAYS,         _LOST,           _NEVER),
+}  # fmt: skip
+
+
+def permits(
+    state: EngineState, peer: PeerView, purpose: Purpose, now_ns: int, group: Group | None = None, incarnation: int = 0
+) -> bool:
+    """True if this node has a proof about the peer that suffices for `purpose`.
+
+    Args:
+        state: The engine state.
+        peer: The node in question.
+        purpose: The row of `PERMITS`.
+        now_ns: The current time.
+        group: The exclusive group concerned. Without one, the watchdog proves nothing.
+        incarnation: An incarnation of the peer, known from a vote, that a replicated confirmation must cover too.
+    """
+    accepted = PERMITS[purpose]
+    contact = peer.state(now_ns)
+    if contact in accepted.departure:
+        return max(0, now_ns - peer.left_ns) >= accepted.departure_deadtimes * state.lease.deadtime_ns
+    return (
+        (contact in accepted.local and peer.confirmation is not None)
+        or (contact in accepted.replicated and is_replicated(state, peer, incarnation))
+        or (contact in accepted.watchdog and group is not None and _has_watchdog_fired(state, peer, group, now_ns))
+    )
+
+
+def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer has left, or is silent and confirmed off."""
+    return permits(state, peer, Purpose.ASSUME_IDLE, now_ns)
+
+
+def find_replicated(state: EngineState, peer: PeerView) -> Confirmation | None:
+    """Return the replicated confirmation that the peer is off, even if the peer has restarted since; or None."""
+    override = state.overrides.get(OFF_OVERRIDE, peer.name)
+    if override is None or not override.value.isdecimal():
+        return None
+    by_device = override.by in state.config.nodes
+    return Confirmation(override.version, int(override.value), by_device, not by_device, override.at_s)
+
+
+def is_replicated(state: EngineState, peer: PeerView, incarnation: int = 0) -> bool:
+    """True if a replicated confirmation covers both `incarnation` and the latest one that was heard."""
+    confirmation = find_replicated(state, peer)
+    return confirmation is not None and confirmation.incarnation >= max(incarnation, peer.incarnation, 1)
+
+
+def find_confirmation(state: EngineState, peer: PeerView) -> Confirmation | None:
+    """Return the valid confirmation of the kind on which this cluster's takeovers rest, or None."""
+    if not state.uses_majority:
+        return peer.confirmation
+    return find_replicated(state, peer) if is_replicated(state, peer) else None
+
+
+def is_fenced_by_device(state: EngineState, peer: PeerView) -> bool:
+    """True if a fence device has acted on the peer. Its machine may then answer again, because it has rebooted."""
+    confirmation = find_confirmation(state, peer)
+    return confirmation is not None and confirmation.by_device
+
+
+def find_power_loss(state: EngineState, peer: PeerView, now_ns: int) -> int:
+    """Return the `Confirmation.serial` of the proof that the peer has lost power, or 0 if there is none.
+
+    DRBD accepts nothing less, because only a boot makes a replica unverified (R5). A node that has lost its access to
+    shared disks keeps running, and so does one that stopped the group before its watchdog fired.
+    """
+    confirmation = find_confirmation(state, peer)
+    if confirmation is None or not permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
+        return 0
+    return confirmation.serial if confirmation.by_operator or state.config.has_power_fencing(peer.name) else 0
+
+
+def _has_watchdog_fired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the silent peer's watchdog must have reset it, unless it has stopped the group.
+
+    The watchdog does not count for a node with a fence device, because a paused machine's watchdog is paused too.
+    """
+    report = peer.group_report(group.wire_id)
+    return (
+        report is not None
+        and report.armed
+        and peer.name not in state.config.fenceable_nodes
+        and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
+        and state.has_grace_expired(peer, group, now_ns)
+    )
