@@ -27,9 +27,9 @@ from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.model.config import ClusterConfig
-from hbcore.model.config_sync import SyncAction, SyncStep, list_edited_groups, list_steps, list_superseded_groups
+from hbcore.model.config_sync import SyncAction, SyncStep, is_compatible, list_edited_groups, list_steps
 from hbcore.model.effects import LogEvent
-from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
+from hbcore.model.events import EngineStep, ProposalChanged, VersionDamaged, VersionDeferred
 from hbcore.model.heartbeat import Proposal
 
 # Not aligned with the other periodic jobs: the polling thread would wait for the GIL after each system call.
@@ -230,8 +230,8 @@ class ConfigFollower:
         self._status.progress.begin(self._state, config, clock.now_ns())
         is_active = await self._activate(configs, config == self._restart_config)
         self._restart_config = None if is_active else config
-        if not is_active and (changed := list_superseded_groups(self._state.config.groups, config.groups)):
-            self._step(GroupsSuperseded(config.version.number, changed))
+        if not is_active:
+            self._step(VersionDeferred(config.version, is_compatible(self._state.config, config)))
         return is_active
 
     async def _set_edited(self, edited: EditedFiles | None) -> None:

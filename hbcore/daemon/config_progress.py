@@ -225,8 +225,9 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
         alarm("alarm-members-edited", local.node, node=local.node, error=config.members_error.coded)
     newest = max((node.version for node in nodes), key=lambda version: version.number)
     supplied = max((node.version.number for node in nodes if not node.is_witness), default=newest.number)
-    missing = (group.superseded_by for group in state.groups.values() if group.superseded_by > config.committed)
-    known = max([newest.number, *missing])
+    known = newest.number
+    if state.config_sync.newest.number > config.committed:
+        known = max(known, state.config_sync.newest.number)
     for node in nodes:
         if node.version.number < known and not is_applying and not diverged:
             code = "alarm-config-outdated" if supplied == known else "alarm-config-lost"

@@ -200,6 +200,8 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if group.phase is GroupPhase.IDLE and not delayed_takeover.may_begin_start(state, group, now_ns):
         return
+    if state.is_catching_up(now_ns) and not group.lifecycle.fully_running:
+        return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
     if not allowed or not (

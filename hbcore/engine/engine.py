@@ -170,7 +170,7 @@ class Engine:
             peers,
             {},
             OverrideSet(overrides),
-            ConfigSync(config.digest()),
+            ConfigSync(config.digest(), newest=stored.newest_version),
             ConstraintIndex.from_groups(config.groups),
             PulseStatus(initial_ping_sent_ns=dict(snapshot.ping_answered_ns)),
             membership,
@@ -332,6 +332,7 @@ class Engine:
         for event in events:
             affected |= self._affected_groups(event)
             self._apply_event(now_ns, event, effects)
+        event_handlers.compare_with_peers(self.state)
         if reconcile.drop_removed_groups(self.state, now_ns):
             self._reset_caches()
         if self.state.former_exclusive_keys:

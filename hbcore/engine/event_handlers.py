@@ -11,9 +11,10 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import arp_trust, clearance, fencing, replication, two_node
+from hbcore.engine.policy import arp_trust, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
+from hbcore.model.config import ConfigVersion
 from hbcore.model.effects import Effect, LogEvent, ReportEvidence
 from hbcore.model.events import (
     AddressObserved,
@@ -27,7 +28,6 @@ from hbcore.model.events import (
     ExclusionRequested,
     FenceFinished,
     GroupsAbandoned,
-    GroupsSuperseded,
     GuardStatus,
     HeartbeatReceived,
     InterfacesRead,
@@ -47,6 +47,7 @@ from hbcore.model.events import (
     SteadyStateEnded,
     Tick,
     VersionDamaged,
+    VersionDeferred,
     WallClockRead,
     WatchdogStatus,
 )
@@ -124,11 +125,12 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.config_sync.node_list_mismatch_ns = at_ns
         case ConfigPending(digest):
             state.config_sync.pending_digest = digest
-        case GroupsSuperseded():
-            clearance.note_unloaded_version(state, event.number, event.groups)
+        case VersionDeferred(version, is_compatible):
+            state.note_version(version)
+            state.config_sync.compatible_version = version.number if is_compatible else 0
         case VersionDamaged(number):
             state.config_sync.damaged_version = number
-            clearance.note_unloaded_version(state, number, list(state.groups))  # any of them may differ
+            state.note_version(ConfigVersion(number))
         case ProposalChanged(proposal):
             state.config_sync.proposal = proposal
         case AlarmsChanged(flags):
@@ -142,6 +144,13 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
         case _:
             assert_never(event)
     return []
+
+
+def compare_with_peers(state: EngineState) -> None:
+    """Note newer versions and matching overrides, also in the reports that a new daemon has received from pulse."""
+    for peer in state.peers.values():
+        state.note_version(peer.report.config_version)
+        peer.has_matched_overrides |= peer.report.overrides_digest == state.overrides.digest()
 
 
 def _on_watchdog_status(state: EngineState, error: str) -> None:
@@ -177,7 +186,6 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
         state.config_sync.mismatch = mismatch
         code = "config-mismatch" if mismatch else "config-in-sync"
         state.log.append(LogEvent(code, (("node", peer.name),), "info", "config"))
-    clearance.note_newer_version(state, peer)
     ages_ms = dict(
         zip((peer_report.group for peer_report in report.groups), event.heartbeat.ping_ages_ms, strict=False)
     )

@@ -52,8 +52,6 @@ def configure_groups(state: EngineState, now_ns: int) -> None:
     clearance.note_exclusive_resources(state)
     _link_groups(state, now_ns)
     dependents.link_groups(state)
-    for peer in state.peers.values():
-        clearance.note_newer_version(state, peer)
 
 
 def _create_added_group(state: EngineState, definition: GroupDef, now_ns: int) -> Group:
@@ -174,7 +172,7 @@ def may_duplicate_address(state: EngineState, group: Group, now_ns: int) -> bool
     """
     if group.exclusive or not group.lifecycle.lacks_address:
         return False
-    if state.is_outdated(group) and clearance.is_other_group_changed(state, group, now_ns):
+    if state.has_definition_mismatch(group) and clearance.is_other_group_changed(state, group, now_ns):
         return True
     # A maintenance can delay a loaded change. Once a change has begun, nothing starts from the old definition.
     return not group.lifecycle.has_obsolete and any(resource.address for resource in _list_leaving(group))
@@ -183,9 +181,9 @@ def may_duplicate_address(state: EngineState, group: Group, now_ns: int) -> bool
 def must_delay_resumption(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a suspended group has to wait for a change to be applied.
 
-    If none of its resources runs, a version that awaits a re-execution delays it as it would a start (0047, rule 4).
+    If none of its resources runs, a newer version delays it as it would a start (0047, rule 4).
     """
-    if group.lifecycle.stopped and group.unloaded_version > state.config.version.number:
+    if group.lifecycle.stopped and state.is_outdated:
         return True
     return may_duplicate_address(state, group, now_ns)
 

@@ -20,6 +20,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import (
+    CATCH_UP_HEARTBEATS,
     FROZEN_OVERRIDE,
     NODE_MAINTENANCE_OVERRIDE,
     MaintenanceOverride,
@@ -28,7 +29,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import MS, SECOND, ClusterConfig
+from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
@@ -60,6 +61,7 @@ IGNORE_ARP_OVERRIDE = "no-arp"  # its subject is a node, and its value the incar
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
+STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 FORCED_QUORUM_OVERRIDE = "forced"  # its subject is a node, and its value the incarnation on which quorum is forced
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
@@ -74,6 +76,8 @@ class ConfigSync(Struct):
         node_list_mismatch_ns: When a host with the cluster's key but a different node list was last heard; 0 if never.
         proposal: This node's edited files, for its heartbeats.
         damaged_version: The number of a committed version that was unreadable at startup; 0 if there was none.
+        newest: The newest version that this node has had to wait for. It is stored. Its digest is 0 if unknown.
+        compatible_version: The number of a committed version that awaits a hot restart, if groups may start meanwhile.
     """
 
     digest: int
@@ -82,6 +86,8 @@ class ConfigSync(Struct):
     node_list_mismatch_ns: int = 0
     proposal: Proposal = Proposal()
     damaged_version: int = 0
+    newest: ConfigVersion = ConfigVersion()
+    compatible_version: int = 0
 
     def has_node_list_mismatch(self, now_ns: int) -> bool:
         return self.node_list_mismatch_ns > 0 and now_ns - self.node_list_mismatch_ns <= NODE_LIST_MISMATCH_TTL_NS
@@ -398,6 +404,8 @@ class EngineState:
             return False
         if report is not None and report.digest == group.digest:
             return False
+        if self.is_idle_and_outdated(peer, group, now_ns):
+            return False
         if report is not None and report.digest == NOT_APPLIED:
             return True
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located
@@ -569,6 +577,17 @@ class EngineState:
         peers = (peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY)
         return all(peer.report.overrides_digest == self.overrides.digest() for peer in peers)
 
+    def is_catching_up(self, now_ns: int) -> bool:
+        """True while a peer that has come into contact may have overrides, such as a stop, that this node lacks."""
+        return any(
+            not peer.has_matched_overrides
+            and peer.is_in_contact(now_ns)
+            and peer.report.overrides_digest != 0  # without a working daemon, the peer sends none
+            and peer.report.mode is not NodeMode.UNMANAGED
+            and peer.two_way_for_ns(now_ns) < CATCH_UP_HEARTBEATS * self.lease.keepalive_ns
+            for peer in self.peers.values()
+        )
+
     def is_standby(self, node: str) -> bool:
         return self.overrides.value("mode", node) == "standby"
 
@@ -645,11 +664,32 @@ class EngineState:
         """True if any peer defines the group differently or not at all."""
         return any(definition_differs(peer, group) for peer in self.peers.values())
 
-    def is_outdated(self, group: Group) -> bool:
-        """True if the group is known to differ in a newer version, or in another one with the same number."""
+    def note_version(self, version: ConfigVersion) -> None:
+        """Record that some node has committed `version`."""
+        if version.number > max(self.config.version.number, self.config_sync.newest.number):
+            self.config_sync.newest = version
+
+    @property
+    def is_outdated(self) -> bool:
+        """True if this node knows of a newer version, and so acquires no group (docs/decisions/0047, rule 4)."""
+        return self.config_sync.newest.number > max(self.config.version.number, self.config_sync.compatible_version)
+
+    def is_idle_and_outdated(self, peer: PeerView, group: Group, now_ns: int) -> bool:
+        """True if a live peer runs nothing and will start nothing, so that the group need not wait for its probe.
+
+        The peer first gets the grace period to load this node's version. By then it also knows that it is outdated.
+        """
+        report = peer.report
+        if report.config_version.number >= self.config.version.number:
+            return False
+        if min(peer.two_way_for_ns(now_ns), now_ns - group.configured_ns) < peer.grace_ns:
+            return False
+        is_idle = all(entry.state in STOPPED_STATES and not entry.frozen for entry in report.groups)
+        return is_idle and report.mode in (NodeMode.ONLINE, NodeMode.STANDBY)
+
+    def is_disputed(self, group: Group) -> bool:
+        """True if a peer defines the group differently under this node's version number."""
         number = self.config.version.number
-        if max(group.superseded_by, self.config_sync.damaged_version) > number:
-            return True
         return any(
             peer.report.config_digest != self.config_sync.digest
             and peer.report.config_version.number == number
@@ -780,6 +820,7 @@ class EngineState:
             keys,
             self.known_timers,
             self.unverified_replicas,
+            self.config_sync.newest,
         )
 
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import ConfigVersion, GroupDef
+from hbcore.model.config import ClusterConfig, ConfigVersion, GroupDef
 from hbcore.model.group_change import has_same_resources
 from hbcore.model.heartbeat import Proposal
 
@@ -112,13 +112,17 @@ def _supports(node: NodeVersion, digest: int) -> bool:
     return node.files_digest == digest and (node.proposal.is_ready or not node.proposal.digest)
 
 
-def list_superseded_groups(running: Iterable[GroupDef], committed: Iterable[GroupDef]) -> tuple[str, ...]:
-    """Return the groups that must not start while the `committed` ones await a hot restart.
+def is_compatible(running: ClusterConfig, committed: ClusterConfig) -> bool:
+    """True if groups may start under the `running` configuration while the `committed` one awaits a hot restart.
 
-    Only resources are compared, so that groups still fail over while all nodes wait to load a new node list.
+    A new node list or deadtime cannot be loaded while a peer is lost, which is just when a failover is needed.
     """
-    new = {group.name: group for group in committed}
-    return tuple(old.name for old in running if old.name not in new or not has_same_resources(old, new[old.name]))
+    if committed.trusts_arp != running.trusts_arp:
+        return False
+    if any(node in running.nodes and node not in running.fenceable_nodes for node in committed.fenceable_nodes):
+        return False
+    new = {group.name: group for group in committed.groups}
+    return all(old.name in new and has_same_resources(old, new[old.name]) for old in running.groups)
 
 
 def list_edited_groups(committed: Iterable[GroupDef], edited: Iterable[GroupDef]) -> list[str]:

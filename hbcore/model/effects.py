@@ -13,7 +13,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import GroupDef, Hook, HookEvent, Resource
+from hbcore.model.config import ConfigVersion, GroupDef, Hook, HookEvent, Resource
 from hbcore.model.events import Actor
 from hbcore.model.heartbeat import NodeReport
 from hbcore.model.override import Override
@@ -104,7 +104,6 @@ class StoredGroup(Struct, frozen=True):
     failbacks: tuple[int, ...] = ()  # Unix times, in seconds, of failbacks after an unplanned loss
     manual_failback: bool = False  # failback was too frequent and now requires the operator
     cleared_ids: tuple[int, ...] | None = None  # see Group.cleared_ids; None stands for all resources
-    superseded_by: int = 0  # see Group.superseded_by
     vote: str = ""  # the node voted for; stored for exclusive groups, whose votes must survive a restart
     vote_incarnation: int = 0  # the incarnation of that node which received the vote
     failed_earlier: bool = False  # see GroupLifecycle.failed_earlier
@@ -143,6 +142,7 @@ class StoredState(Struct, frozen=True):
     exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
     known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
+    newest_version: ConfigVersion = ConfigVersion()  # see ConfigSync.newest
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

@@ -13,6 +13,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from hbcore.model.commands import CommandPlan
+from hbcore.model.config import ConfigVersion
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo, Proposal
 from hbcore.model.replication import ReplicaState
 
@@ -356,11 +357,11 @@ class VersionDamaged(Struct, frozen=True, tag="version-damaged"):
     number: int
 
 
-class GroupsSuperseded(Struct, frozen=True, tag="groups-superseded"):
-    """This node has committed version `number`, which changes the resources of `groups`, but cannot load it yet."""
+class VersionDeferred(Struct, frozen=True, tag="version-deferred"):
+    """This node has committed a version that only a hot restart can load."""
 
-    number: int
-    groups: tuple[str, ...]
+    version: ConfigVersion
+    is_compatible: bool  # see `hbcore.model.config_sync.is_compatible`
 
 
 class ProposalChanged(Struct, frozen=True, tag="proposal-changed"):
@@ -408,7 +409,7 @@ ObservedEvent = (
     | DuplicateNodeName
     | NodeListMismatch
     | ConfigPending
-    | GroupsSuperseded
+    | VersionDeferred
     | VersionDamaged
     | ProposalChanged
     | AlarmsChanged

@@ -85,7 +85,7 @@ def change_argument(scenario: EditScenario) -> None:
     [
         (diverge, config_sync, "is_ancestor", True, "C1"),
         (boot_with_edited_files, config_sync, "list_edited_groups", [], "C2"),
-        (fail_over_before_hot_restart, config_sync, "list_superseded_groups", (), "C3"),
+        (fail_over_before_hot_restart, config_sync, "is_compatible", True, "C3"),
         (create_siblings, config_sync, "are_siblings", False, "L1"),
         (change_argument, reconcile, "list_stops", [], "S1"),
     ],

@@ -597,7 +597,7 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     refs += [result.version for result in draft.validations.values()]
     heard = dict.fromkeys(version_from_ref(ref) for ref in refs if ref is not None)
     others = tuple(version for version in heard if not is_ancestor(version, head.lineage))
-    newest = max([node_state.read_superseding_version(get_state_dir()), *(version.number for version in others)])
+    newest = max(version.number for version in (node_state.peek(get_state_dir()).newest_version, *others))
     if policy is EditPolicy.FORCE:
         draft = msgspec.structs.replace(draft, superseded=others)
     if newest <= head.number:

@@ -49,7 +49,7 @@ class Blocker(StrEnum):
     FENCING = "being-fenced"  # a fence command for the node may have been sent, and its result is not known yet
     STILL_ANSWERS = "still-answers"  # a node that an operator confirmed off answers for the group's address
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
-    CONFIG_DIFFERS = "config-differs"  # the node's definition of the group is outdated or disputed
+    CONFIG_DIFFERS = "config-differs"  # the node is outdated, or its definition of the group is disputed
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
     STARTED_ALONE = "started-alone"  # a node of a pair has not heard its peer since it started
     PEER_LEFT = "peer-left"

@@ -100,8 +100,6 @@ class Group:
     needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
     added_keys: tuple[int, ...] = ()  # keys of the uncleared addresses that were not exclusive before they were added
     definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
-    superseded_by: int = 0  # the number of a newer version that changes the group; 0 if none is known
-    unloaded_version: int = 0  # the number of a version that changes the group, and that this node has yet to load
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
@@ -324,7 +322,6 @@ class Group:
             failback.history_s,
             failback.manual,
             self.cleared_ids,
-            self.superseded_by,
             (self.election.vote or self.election.unlisted_node) if self.exclusive else "",
             self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
@@ -361,7 +358,6 @@ class Group:
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
-        self.superseded_by = stored.superseded_by
         self.added_keys = stored.added_keys
         if stored.cleared_ids is not None:
             self.cleared_ids = stored.cleared_ids

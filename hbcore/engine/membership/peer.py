@@ -144,6 +144,7 @@ class PeerView(Struct):
     group_reports: dict[int, GroupReport] = field(default_factory=dict)  # by wire ID
     group_histories: dict[int, PeerGroupHistory] = field(default_factory=dict)  # by wire ID
     change_count: int = 0  # incremented when the report changes or the peer restarts
+    has_matched_overrides: bool = False  # it has reported this node's overrides since `heard_since_ns`
     macs: tuple[bytes, ...] = ()  # MAC addresses of its service interfaces, possibly learned by an earlier daemon
     base_ips: tuple[str, ...] = ()  # the permanent IP addresses of those interfaces
     left: bool = False  # the peer announced a clean shutdown
@@ -198,6 +199,7 @@ class PeerView(Struct):
         self.incarnation = header.incarnation
         if event.at_ns - self.heard_ns >= self.timing.deadtime_ns:
             self.heard_since_ns = event.at_ns
+            self.has_matched_overrides = False
         self.heard_ns = max(self.heard_ns, event.at_ns)
         is_first = self.last_header is None
         self.last_header = header

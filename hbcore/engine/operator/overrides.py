@@ -17,6 +17,8 @@ from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REAS
 from hbcore.model.override import Override
 
 MAX_STORED_OVERRIDES = 16 * MAX_GROUPS  # every kind for every group, and room for nodes and deleted groups
+# Enough to send a full set twice. Sets that still differ may never converge, which must not prevent every start.
+CATCH_UP_HEARTBEATS = 2 * MAX_STORED_OVERRIDES // MAX_OVERRIDES
 # A new value skips this many versions of the one that it replaces. A node that has missed it can still amend the old
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2

@@ -13,40 +13,10 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState, definition_differs
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.group_change import get_kind, list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupReport, GroupRunState, NodeMode
-
-
-def note_newer_version(state: EngineState, peer: PeerView) -> None:
-    """If the peer has a newer version than this node, record which groups it defines differently."""
-    number = peer.report.config_version.number
-    if number <= state.config.version.number:
-        return
-    for group in state.groups.values():
-        if number < group.superseded_by:
-            continue
-        if _has_newer_definition(state, peer, group):
-            group.superseded_by = number
-        # Two peers that disagree must not switch the result with every heartbeat.
-        elif not any(_has_newer_definition(state, other, group) for other in state.peers.values()):
-            # The peer may have diverged, so its version does not replace one that this node has committed.
-            group.superseded_by = group.unloaded_version
-
-
-def _has_newer_definition(state: EngineState, peer: PeerView, group: Group) -> bool:
-    report = peer.report
-    is_newer = report.config_version.number > state.config.version.number
-    return is_newer and report.config_digest != state.config_sync.digest and definition_differs(peer, group)
-
-
-def note_unloaded_version(state: EngineState, number: int, changed: Sequence[str]) -> None:
-    """Record which groups are changed by a version that this node has committed but not loaded."""
-    for name, group in state.groups.items():
-        if name in changed:
-            group.unloaded_version = number
-            group.superseded_by = max(group.superseded_by, number)
 
 
 def list_exclusive_keys(groups: Iterable[GroupDef]) -> set[int]:
@@ -223,7 +193,7 @@ def needs_probe(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _is_accounted_for(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the server cannot be running the group's new resources, except as the group's owner."""
-    if off.runs_nothing(state, peer, now_ns):
+    if off.runs_nothing(state, peer, now_ns) or state.is_idle_and_outdated(peer, group, now_ns):
         return True
     report = _find_applied_report(state, peer, group)
     if report is None:

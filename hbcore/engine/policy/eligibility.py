@@ -202,7 +202,8 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.TAKEOVER_DELAYED
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
-    if state.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
+    lacks_version = state.is_outdated or state.is_disputed(group)
+    if lacks_version and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
         yield Blocker.CONFIG_DIFFERS
     if state.uses_majority and _is_cut_off(state, group, now_ns):
         yield Blocker.CUT_OFF
@@ -294,7 +295,8 @@ def _peer_blockers(state: EngineState, peer: PeerView, group: Group, now_ns: int
     if peer_report.refuses_start:
         yield Blocker.PEER_FAILED
     elif not peer_report.ready and not standby:
-        yield Blocker.PEER_NOT_READY
+        newest = max(state.config.version.number, state.config_sync.newest.number)
+        yield Blocker.CONFIG_DIFFERS if peer.report.config_version.number < newest else Blocker.PEER_NOT_READY
     check = state.connectivity.get(group.environment.ping_target)
     if (
         peer_report.connectivity is Connectivity.FAILED

@@ -151,6 +151,8 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
 
     That is the case if it has left, is down, or is live and has probed the same definition of the group.
     """
+    if state.is_idle_and_outdated(peer, group, now_ns):
+        return True
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
         return report is not None and report.digest == group.digest and not report.frozen
@@ -338,7 +340,8 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
-    if not delayed_takeover.is_reservation_current(state, group, now_ns):
+    may_miss_stop = group.lifecycle.stopped and state.is_catching_up(now_ns)
+    if may_miss_stop or not delayed_takeover.is_reservation_current(state, group, now_ns):
         election.unclaimed_since_ns = 0
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)

@@ -62,7 +62,8 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if not inputs.peer_heard and inputs.peer is not PeerState.LEFT:
         return
     if report is None:
-        if inputs.peer is PeerState.LEFT and not group.is_owner and group.phase in UNSTARTED_PHASES:
+        runs_nothing = inputs.peer is PeerState.LEFT or state.is_idle_and_outdated(state.peer, group, now_ns)
+        if runs_nothing and not group.is_owner and group.phase in UNSTARTED_PHASES:
             take_ownership(state, group, ownership.epoch + 1, now_ns, "bye")
         return
     if ownership.released and report.ownership is OwnershipState.HOLDS and report.epoch >= ownership.epoch:

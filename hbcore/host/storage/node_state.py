@@ -21,7 +21,7 @@ import msgspec
 
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.model.config import ClusterConfig
+from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.effects import StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 1
@@ -54,7 +54,7 @@ def save(directory: Path, stored: StoredState) -> None:
 
 
 def clear_overrides(directory: Path) -> None:
-    """Remove the overrides and version numbers from the stored state, and keep the rest, such as the votes.
+    """Remove the overrides and the newest known version from the stored state, and keep the rest, such as the votes.
 
     hbcored must be stopped. A file that cannot be decoded is left for hbcored to report.
 
@@ -64,8 +64,7 @@ def clear_overrides(directory: Path) -> None:
     with contextlib.suppress(atomic_file.StateFileError):
         stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState)
         if stored is not None:
-            groups = tuple(msgspec.structs.replace(group, superseded_by=0) for group in stored.groups)
-            save(directory, msgspec.structs.replace(stored, overrides=(), groups=groups))
+            save(directory, msgspec.structs.replace(stored, overrides=(), newest_version=ConfigVersion()))
 
 
 def peek(directory: Path) -> StoredState:
@@ -74,11 +73,6 @@ def peek(directory: Path) -> StoredState:
         return atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState) or StoredState()
     except atomic_file.StateFileError:
         return StoredState()
-
-
-def read_superseding_version(directory: Path) -> int:
-    """Return the number of the newest configuration version that is known to change a group; 0 if there is none."""
-    return max((group.superseded_by for group in peek(directory).groups), default=0)
 
 
 def probe_write(directory: Path) -> None:

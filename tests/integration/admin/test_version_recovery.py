@@ -29,6 +29,8 @@ from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionSt
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
+from hbcore.model.effects import StoredState
+from hbcore.paths import get_state_dir
 
 TEXTS = {
     "ha.cf": "node n1 n2 n3\nbcast lo\nauto_failback off\n",
@@ -202,7 +204,8 @@ def test_forced_local_apply_continues_without_a_lost_version(
     store: VersionStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HBCORE_NODE", "n1")
-    monkeypatch.setattr(node_state, "read_superseding_version", Mock(return_value=5))
+    get_state_dir().mkdir()
+    node_state.save(get_state_dir(), StoredState(newest_version=ConfigVersion(5)))
     daemon = Mock(local_node="n1", peers=[], status=Mock(nodes=[]))
     monkeypatch.setattr(changeset, "find_daemon", Mock(return_value=daemon))
     verify = Mock()

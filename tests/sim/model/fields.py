@@ -163,7 +163,8 @@ FIELDS: dict[type, FieldSpec] = {
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
     ConfigSync: _field_spec(
-        constant="digest pending_digest node_list_mismatch_ns proposal damaged_version", reset={"mismatch": bool}
+        constant="digest pending_digest node_list_mismatch_ns proposal damaged_version newest compatible_version",
+        reset={"mismatch": bool},
     ),
     PulseStatus: _field_spec(
         constant="watchdog_error steady_state initial_ping_sent_ns",
@@ -189,6 +190,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={
             "links": dict,
             "change_count": int,
+            "has_matched_overrides": bool,  # the model has no overrides
             "left_ns": int,
             "known_lost_ns": int,  # only the status reads it
             "heard_since_ns": int,  # matters only if the grace period is longer than the deadtime
@@ -213,8 +215,8 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
-        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by"
-        " unloaded_version added_keys",
+        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq"
+        " added_keys",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={

@@ -17,7 +17,7 @@ from hbcore.engine.policy.reconfiguration import list_node_versions, list_still_
 from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
-from hbcore.model.events import GroupsSuperseded, ProposalChanged
+from hbcore.model.events import ProposalChanged, VersionDeferred
 from hbcore.model.group_identity import derive_bindings, match_groups
 from hbcore.model.heartbeat import Proposal
 from hbcore.model.override import Override
@@ -170,8 +170,7 @@ class SimConfigFollower:
         if running.version == config.version:
             self._restart_due_ns = 0
         elif running.needs_restart(config):
-            if changed := config_sync.list_superseded_groups(running.groups, config.groups):
-                machine.send_event(GroupsSuperseded(config.version.number, changed))
+            machine.send_event(VersionDeferred(config.version, config_sync.is_compatible(running, config)))
             self._checker.on_restart_requested(engine, config)
             self._restart_due_ns = self._restart_due_ns or machine.now + self._rng.duration_ns(0, 8_000)
             if machine.now >= self._restart_due_ns:
@@ -210,7 +209,7 @@ class SimConfigFollower:
     def _take_step(self, step: SyncStep) -> bool:
         if step.action is SyncAction.FETCH:
             peer = self.peers[step.node]
-            if not self.can_reach(peer) or not self.is_valid(peer.head.files):
+            if not self.can_reach(peer):
                 return False
             is_committed = self.commit(peer.head, peer.history[:-1])
             self.reports_divergence |= not is_committed

@@ -364,7 +364,7 @@ def _deliver(client: SimConfigFollower, target: SimConfigFollower, version: SimV
 def _find_newest_number(node: SimConfigFollower) -> int:
     """Return the highest version number that the node has, hears or remembers."""
     machine = node.machine
-    numbers = [node.head.number, *(group.superseded_by for group in machine.kernel.stored.groups)]
+    numbers = [node.head.number, machine.kernel.stored.newest_version.number]
     if machine.engine is not None:
         numbers += [entry.version.number for entry in list_node_versions(machine.engine.state, machine.now)]
     return max(numbers)

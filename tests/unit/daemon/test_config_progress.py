@@ -160,24 +160,24 @@ def test_added_group_may_be_down_but_a_renamed_one_may_not(is_added: bool) -> No
 
 
 @pytest.mark.parametrize("differs", [False, True])
-def test_version_that_awaits_a_restart_supersedes_the_groups_that_it_changes(tmp_path: Path, differs: bool) -> None:
+def test_version_that_awaits_a_restart_outdates_the_node_if_it_changes_a_group(tmp_path: Path, differs: bool) -> None:
     observer = Observer()
     node = observer.node
     follower = create_follower(observer, tmp_path)
     asyncio.run(follower._load([replace(node.config, version=SECOND, groups=() if differs else node.config.groups)]))
-    assert node.engine.state.is_outdated(node.group) is differs
+    assert node.engine.state.is_outdated is differs
     observer.inputs.config.committed = SECOND.number
     observer.inputs.config.progress = ProgressTracker()  # the period of the change has ended
     assert list_codes(observer.hear(FIRST)) == {"alarm-config-unloaded"}
 
 
-def test_damaged_newer_version_supersedes_all_groups(tmp_path: Path) -> None:
+def test_damaged_newer_version_outdates_the_node(tmp_path: Path) -> None:
     observer = Observer()
     follower = create_follower(observer, tmp_path)
     assert not follower.report_damage(FIRST.number)
     observer.node.step(*follower.report_damage(SECOND.number))
     assert "alarm-config-lost" in list_codes(observer.hear(FIRST))
-    assert observer.node.engine.state.is_outdated(observer.node.group)
+    assert observer.node.engine.state.is_outdated
 
 
 @pytest.mark.parametrize(("is_ancestor", "health"), [(True, "warning"), (False, "critical")])

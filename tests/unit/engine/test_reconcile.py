@@ -255,8 +255,8 @@ def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_defi
 
 
 def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip db")
-    cluster.commit("ip db web", without=cluster.second)
+    cluster = boot_cluster(base, "ip db | ip2")
+    cluster.commit("ip db web | ip2", without=cluster.second)
     assert cluster.run(1) == ""
     cluster.first.kill_daemon()
     cluster.run(4)
@@ -264,33 +264,6 @@ def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig
     assert cluster.run(4) == "-db +db"
     cluster.second.load_config(cluster.config)
     assert cluster.run(2) == "-db +db +web"
-
-
-@pytest.mark.system
-def test_outdated_node_takes_over_only_untouched_groups(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip | ip2 db:old")
-    cluster.second.load_config(cluster.build("ip | ip2 db:new"))
-    cluster.first.run_command("group-move", "node2", "ip")
-    cluster.run(3)
-    for machine in cluster.world.machines:
-        machine.power_off()
-    cluster.second.can_boot = False
-    cluster.operations.clear()
-    for machine in cluster.second.peers:
-        machine.boot()
-    assert cluster.run(45) == "+ip"
-
-
-def test_group_stays_outdated_while_only_one_of_two_newer_versions_changes_it() -> None:
-    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip web")
-    cluster.commit("ip web MailTo", without=cluster.first)
-    cluster.second.load_config(cluster.build("ip web | ip2"))
-    cluster.run(1)
-    assert cluster.first.engine is not None
-    state = cluster.first.engine.state
-    for _ in range(50):
-        cluster.run(0.01)
-        assert state.is_outdated(state.groups["ip"])
 
 
 def move_alias_during_outage(base: ClusterConfig, services: str) -> Cluster:
@@ -488,14 +461,14 @@ def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConf
     assert cluster.run(20).endswith(f"-db:old +{address}@2 +db:new@2")
 
 
-@pytest.mark.parametrize("after", ["ip db:new", "ip2 db:new"])
+@pytest.mark.parametrize("after", ["ip db:new | ip2", "alias db:new | ip2"])
 def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, after: str) -> None:
-    cluster = boot_cluster(base, "ip db:old")
+    cluster = boot_cluster(base, "ip db:old | ip2")
     cluster.commit(after, without=cluster.second)
     assert cluster.run(4) == ""
     cluster.first.kernel.services.clear()
     assert cluster.run(4) == "-db:old +db:old"
-    cluster.commit("ip db:old")
+    cluster.commit("ip db:old | ip2")
     assert cluster.run(3) == ""
 
 

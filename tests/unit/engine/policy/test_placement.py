@@ -18,7 +18,7 @@ from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS
+from hbcore.model.config import MS, ConfigVersion
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import (
     OperationOutcome,
@@ -46,7 +46,7 @@ def test_each_local_blocker_is_reported_on_its_own(code: str) -> None:
     node = SingleNode()
     node.step(node.heartbeat())
     state, group = node.engine.state, node.group
-    group.superseded_by = 2 if code == "config-differs" else 0
+    state.note_version(ConfigVersion(2 if code == "config-differs" else 0))
     state.membership.leaving, group.lifecycle.failed = code == "leaving", code == "start-failed-here"
     if code == "stopped-by-operator":
         state.overrides.put("run", "web", "stopped", now_s=0)
