@@ -2,6 +2,7 @@
 
 On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
 command itself counts as confirmation, unless the change restarts a resource or destroys data: that requires --yes.
+--yes never confirms that the other servers are stopped, because scripts pass it routinely.
 """
 
 from __future__ import annotations
@@ -99,7 +100,10 @@ def _apply_with_progress(plan: ChangePlan) -> ApplyResult:
 
 
 def _require_confirmation(invocation: Invocation, preview: DraftResult, name: str) -> None:
+    assumption = None if invocation.others_stopped else preview.assumption
     if not invocation.is_interactive:
+        if assumption is not None:
+            raise ControlError("local-unconfirmed", assumption=assumption.coded)
         if name and not invocation.yes:
             raise ControlError("data-loss-unconfirmed")
         if preview.has_restarts and not invocation.yes:
@@ -108,7 +112,7 @@ def _require_confirmation(invocation: Invocation, preview: DraftResult, name: st
     if name:
         is_confirmed = ask(format_message("action-type-name", name=name)) == name
     else:
-        is_confirmed = ask_yes_no(format_message("action-confirm"))
+        is_confirmed = ask_yes_no(format_message("action-confirm" if assumption is None else "local-confirm"))
     if not is_confirmed:
         raise ControlError("action-no-changes")
 
@@ -157,6 +161,8 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     yield from format_findings(preview, ("warning", "note"))
     yield from (format_message("review-down", node=node) for node in preview.down)
     yield from (format_message("review-stops", group=names.get(group, group)) for group in preview.stops)
+    if preview.assumption is not None:
+        yield preview.assumption.text
 
 
 def format_findings(preview: DraftResult, severities: tuple[str, ...]) -> list[str]:

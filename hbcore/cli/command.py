@@ -80,6 +80,7 @@ class Invocation:
     reason: str = ""
     config: str | None = None
     local: bool = False
+    others_stopped: bool = False
 
     @property
     def is_interactive(self) -> bool:
@@ -321,7 +322,10 @@ _TIMEOUT = _build_shared_option(
     help="help-timeout",
 )
 _CONFIG = _build_shared_option("--config", metavar="DIR", help="help-config-directory")
-_LOCAL = _build_shared_option("--local", is_flag=True, help="help-local")
+_LOCAL_OPTIONS = (
+    _build_shared_option("--local", is_flag=True, help="help-local"),
+    _build_shared_option("--others-stopped", is_flag=True, help="help-others-stopped"),
+)
 
 
 def _combine_options(*options: HbctlOption) -> Callable[[F], F]:
@@ -337,7 +341,7 @@ timeout_option = _combine_options(_TIMEOUT)
 confirmation_options = _combine_options(*_CONFIRMATION_OPTIONS)  # for changes to a host
 action_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _TIMEOUT)  # for `Action` requests
 job_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT)  # for changes to a running cluster's hosts
-edit_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _CONFIG, _LOCAL)  # for configuration changes
+edit_options = _combine_options(*_CONFIRMATION_OPTIONS, _REASON, _WAIT, _CONFIG, *_LOCAL_OPTIONS)  # for the files
 
 
 def command(function: Callable[..., int]) -> HbctlCommand:

@@ -21,7 +21,7 @@ from hbcore.api.schema.base import Message
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
-from hbcore.engine.policy.reconfiguration import list_node_versions, list_still_held, needs_operator
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
@@ -239,6 +239,7 @@ class ConfigFollower:
         if edited is None and (self._edited is not None or self.held_groups):
             loaded_files.write(self._runtime_dir, loaded_files.LoadedFiles())
         self._edited = edited
+        self._status.edit_draft = None if edited is None else edited.draft
         self._status.edit_error = None if edited is None else edited.error
         if self._status.edit_error is not None:  # the remedy may be elsewhere, such as a missing script
             self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
@@ -261,7 +262,7 @@ class ConfigFollower:
         if (edited := self._edited) is not None:
             is_ready = edited.is_loaded and edited.error is None
             proposal = Proposal(
-                edited.digest, is_ready and not needs_operator(self._state, edited.draft, clock.now_ns())
+                edited.digest, is_ready and not find_proposal_refusal(self._state, edited.draft, clock.now_ns())
             )
         if proposal != self._state.config_sync.proposal:
             self._step(ProposalChanged(proposal))

@@ -12,8 +12,10 @@ from hbcore.api.errors import RETRYABLE_ERRORS
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ConfigProgress
 from hbcore.engine.groups.group import Group
-from hbcore.engine.policy.reconfiguration import list_node_versions
+from hbcore.engine.policy import admission
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions
 from hbcore.engine.state import EngineState
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.config_sync import NodeVersion, are_siblings
 from hbcore.model.group_change import list_resource_keys, list_stops
@@ -193,7 +195,8 @@ class ConfigState(Struct):
         committed: The number of this node's newest stored version.
         diverged: The peers whose version has another number, and is neither an ancestor nor a descendant.
         failure: Why this node cannot commit or load a version.
-        edit_error: The first error in this node's edited files.
+        edit_draft: As much of this node's edited files as can be parsed.
+        edit_error: Their first error.
         ha_cf_error: See `SyncResult.ha_cf_error`.
         members_error: See `SyncResult.members_error`.
     """
@@ -202,6 +205,7 @@ class ConfigState(Struct):
     committed: int = 0
     diverged: list[str] = field(default_factory=list)
     failure: Message | None = None
+    edit_draft: ClusterConfig | None = None
     edit_error: Message | None = None
     ha_cf_error: Message | None = None
     members_error: Message | None = None
@@ -234,8 +238,23 @@ def add_version_alarms(state: EngineState, config: ConfigState, now_ns: int, ala
             alarm(code, node.node, node=node.node, version=str(node.version.number), newest=str(known))
         if node is local and config.edit_error is not None:
             alarm("alarm-config-invalid", node.node, node=node.node, error=config.edit_error.coded)
+        elif node is local and node.files_digest != newest.digest and (reason := _explain_wait(state, config, now_ns)):
+            alarm("alarm-config-needs-operator", node.node, node=node.node, reason=reason)
         elif node.proposal.digest and not (is_applying and node.proposal.digest == newest.digest):
             alarm("alarm-config-edited", node.node, node=node.node, version=str(node.version.number))
+
+
+def _explain_wait(state: EngineState, config: ConfigState, now_ns: int) -> str:
+    """Return why this node's edited files need an operator, as coded text; "" if they do not."""
+    if config.edit_draft is None:
+        return ""
+    refusal = find_proposal_refusal(state, config.edit_draft, now_ns)
+    if refusal is None or refusal.code == admission.PENDING:
+        return ""
+    args = dict(refusal.args)
+    if group := state.groups.get(args.get("group", "")):
+        args["group"] = group.definition.display_name
+    return coded(refusal.code, **args)
 
 
 def _conflicts(state: EngineState, peer: NodeVersion) -> bool:

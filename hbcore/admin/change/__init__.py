@@ -5,6 +5,8 @@
 calls to the nodes. There, the helper process `hbcore.admin.worker` validates the change and commits it with
 `version_sync`.
 
+`commit_checks` are shared with manual edits. `local_change` covers a change that does not involve the other nodes.
+
 `adoption` decides what happens to the existing copies of the services that a change adds, and `adoption_step` does that
 before the change is written.
 

@@ -174,7 +174,10 @@ class Changeset(Struct, frozen=True):
             ControlError: The daemon refuses the change (`forecast_change`), or cannot judge a structural one.
         """
         rollout = self.rollout
-        if rollout is None or self.has_errors:
+        if self.has_errors:
+            return self
+        if rollout is None:
+            self.require_admission()
             return self
         proposed = msgspec.structs.replace(
             self._propose_groups(), restore=self.restore, overrides=self._derive_overrides(self.store.read_committed())
@@ -197,6 +200,9 @@ class Changeset(Struct, frozen=True):
         """Raise ControlError if this is a structural change of a running cluster that may not be committed now."""
         if self.rollout is not None and self.is_structural:
             self.rollout.forecast(self._propose_groups(), wait=True, admit_only=True)
+        elif self.is_structural and (daemon := find_daemon(self.store.config_dir)):
+            proposed = msgspec.structs.replace(self._propose_groups(), local_only=True, parent=None)
+            daemon.forecast(proposed, wait=True, admit_only=True)
 
     def _propose_groups(self) -> ProposedGroups:
         config = parse_draft(self.after)

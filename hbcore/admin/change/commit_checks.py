@@ -1,7 +1,6 @@
 """Check new files against the committed ones, for commands and manual edits alike (docs/decisions/0047).
 
-These checks need only the files. `staging.validate_files` checks them against a host, and
-`hbcore.engine.policy.admission` against the running cluster.
+`hbcore.engine.policy.admission` has the checks that depend on the state of the running cluster.
 """
 
 from __future__ import annotations
@@ -9,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from hbcore.admin.change import checked_addresses, dependent_storage, ha_cf_change, identities
+from hbcore.admin.change.staging import validate_files
 from hbcore.admin.check import members
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
@@ -60,7 +60,10 @@ def check_groups(
 
 
 def check_manual_edit(store: VersionStore, committed: FileContents, files: FileContents) -> Message | None:
-    """Apply both checks to the valid `files` in the configuration directory."""
+    """Return the first error with which a command would refuse the `files` in the configuration directory."""
     if problem := check_members(store, files):
         return make_message(problem.code, **dict(problem.args))
+    for finding in validate_files(store.config_dir, files).findings:
+        if finding.severity == "error":
+            return make_message("problem-at", location=finding.location, text=finding.coded)
     return check_groups(store, {**files, **select_shared(committed)}, files)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, local_change
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -147,7 +147,7 @@ def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
 
 
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
-    """Return the diff, findings and effects of a changeset."""
+    """Return the diff, findings and effects of a changeset. Raises ControlError like `find_assumption`."""
     running_names = draft.rollout.status.display_names if draft.rollout else {}
     old_names = parse_draft(draft.before).display_names
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.needs_commit else []
@@ -168,6 +168,7 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         effects=list(draft.effects),
         display_names=old_names | running_names | parse_draft(draft.after).display_names,
         steps=steps,
+        assumption=local_change.find_assumption(draft),
         settings=list_setting_changes(draft.before, draft.after),
         base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
     )

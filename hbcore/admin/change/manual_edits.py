@@ -3,19 +3,64 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from itertools import pairwise
 
+from hbcore.admin import local_daemon, service
+from hbcore.admin.change import commit_checks
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
-from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.change.rollout import POLL_INTERVAL_S, Rollout, version_from_ref
 from hbcore.admin.check import members
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import ConfigFinding
-from hbcore.api.schema.status import LocalSettings
+from hbcore.api.schema.status import Alarm, LocalSettings
 from hbcore.config.edit import ha_cf_edit
 from hbcore.config.load import parse_draft
-from hbcore.host.storage.config_versions import SHARED_FILES, FileContents, VersionStore, select_shared
+from hbcore.host.storage.config_versions import (
+    SHARED_FILES,
+    FileContents,
+    VersionStore,
+    compute_wire_digest,
+    select_shared,
+)
 from hbcore.messages.coded_text import coded
+
+INSPECTION_TIMEOUT_S = 15.0  # for the daemon to notice and validate files that were edited a moment ago
+
+
+def require_loadable(context: AdminContext) -> None:
+    """Refuse a reload if the edited files could not commit by themselves, even once all nodes have loaded them.
+
+    If they were loaded nevertheless, they would commit unattended whenever the obstacle ends, as during a failover.
+
+    Raises:
+        ControlError: They are invalid, or need an operator.
+    """
+    store = context.store
+    files = context.read_files()
+    if not store.has_edits() and not commit_checks.check_members(store, files):
+        return
+    if errors := service.list_config_errors(context.config_dir, as_edited=True):
+        raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
+    if error := commit_checks.check_manual_edit(store, store.read_committed().files, files):
+        raise ControlError.from_message(error)
+    for alarm in _await_inspection(compute_wire_digest(files)):
+        if alarm.code == "alarm-config-needs-operator":
+            raise ControlError("edits-need-operator", reason=alarm.coded)
+
+
+def _await_inspection(digest: int) -> list[Alarm]:
+    """Return the daemon's alarms once it has seen these files; none if it fails to, which a reload may repair."""
+    deadline = time.monotonic() + INSPECTION_TIMEOUT_S
+    with contextlib.suppress(ControlError):
+        while time.monotonic() < deadline:
+            status = local_daemon.get_status()
+            node = next(node for node in status.nodes if node.name == status.node)
+            if digest in (node.edited_files, version_from_ref(node.config_version).digest):
+                return status.alarms
+            time.sleep(POLL_INTERVAL_S)
+    return []
 
 
 def find_baseline(context: AdminContext, current: FileContents) -> FileContents:

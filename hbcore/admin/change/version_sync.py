@@ -338,11 +338,10 @@ def _inspect_edits(
 ) -> EditedFiles | None:
     if compute_wire_digest(files) == head.ref.digest:
         return None
-    error = _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
         draft=parse_draft(files),
-        error=error or commit_checks.check_manual_edit(store, head.files, files),
+        error=commit_checks.check_manual_edit(store, head.files, files),
         is_loaded=compute_shared_digest(files) == loaded_files.read(runtime_dir).digest
         or _is_autoreloaded(head, files),
     )

@@ -9,8 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hbcore.admin import firewall, group_suspension, local_daemon, service, shutdown, unit_release
-from hbcore.admin.change.staging import refuse_if
-from hbcore.admin.check import members
+from hbcore.admin.change import manual_edits
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import (
     AdminContext,
@@ -225,11 +224,8 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
     service.require_pid()
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        member_edit = members.check_files(context.store, context.read_files())
+        manual_edits.require_loadable(context)
         has_edits = context.store.has_edits()
-        if (has_edits or member_edit) and (errors := service.list_config_errors(context.config_dir, as_edited=True)):
-            raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
-        refuse_if(member_edit)
         started = time.monotonic()
         old_pid, new_pid = service.hot_restart(get_runtime_dir())
         duration_ms = round((time.monotonic() - started) * 1000)

@@ -258,6 +258,7 @@ ALARMS: dict[str, AlarmKind] = {
     "config-sync-failed":           AlarmKind("config", "warning", "host", LATER),
     "alarm-config-invalid":         AlarmKind("config", "warning", "", LATER),
     "why-edited-here":              AlarmKind("config", "warning", "group", LATER),
+    "alarm-config-needs-operator":  AlarmKind("config", "warning", "", None),
     "alarm-config-edited":          AlarmKind("config", "warning", "", None),
     "alarm-config-outdated":        AlarmKind("config", "warning", "", None, is_part_of_join=True),
     "alarm-config":                 AlarmKind("config", "warning", "", None),

@@ -72,6 +72,8 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
         settings: The top-level settings whose effective value would change.
         display_names: The display name of each group, by its ID.
+        assumption: What a change on this node only takes for granted about the others; otherwise null. A client must
+            have the operator confirm it before "apply".
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
 
@@ -87,6 +89,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     steps: list[Message] = []
     settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
+    assumption: Message | None = None
     details: dict[str, Any] = {}
 
     @property

@@ -38,25 +38,37 @@ def list_still_held(state: EngineState, held: Iterable[str], now_ns: int) -> tup
 
     Taking such a group over only continues what the cluster does already (docs/decisions/0047).
     """
-    current = {node.node for node in list_node_versions(state, now_ns) if node.version == state.config.version}
-
-    def is_running(name: str) -> bool:
-        if name not in state.groups or state.maintenance_of(name):  # its recorded owner may not run it
-            return False
-        return state.running_node(name, now_ns) in current
-
-    return tuple(name for name in held if not is_running(name))
+    return tuple(name for name in held if not _find_current_owner(state, name, now_ns))
 
 
-def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource here, or if this node does not admit it."""
+def _find_current_owner(state: EngineState, name: str, now_ns: int) -> str:
+    """Return the live node that runs the group under this node's version; "" if there is none."""
+    if name not in state.groups or state.maintenance_of(name):  # its recorded owner may not run it
+        return ""
+    owner = state.running_node(name, now_ns)
+    if owner in state.peers and state.peers[owner].report.config_version != state.config.version:
+        return ""
+    return owner
+
+
+def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: int) -> admission.Refusal | None:
+    """Return why edited files may not commit by themselves, or None. All but `admission.PENDING` need an operator.
+
+    They must be admitted like any change, and must neither stop nor lock out a running exclusive resource.
+    """
+    if refusal := admission.find_refusal(state, proposed.groups, now_ns, local_only=True):
+        return refusal
     definitions = {group.name: group for group in proposed.groups}
-    locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
+    reserving = state.config.list_reserving_nodes(proposed)
     for name, group in state.groups.items():
-        is_at_risk = group.exclusive and not group.lifecycle.stopped
-        if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
-            return True
-    return admission.find_refusal(state, proposed.groups, now_ns, local_only=True) is not None
+        owner = _find_current_owner(state, name, now_ns) if group.lifecycle.stopped else state.node_name
+        if not group.exclusive or not owner:
+            continue
+        if others := reserving - {owner}:
+            return admission.Refusal("fence-storage-in-use", {"group": name, "owner": owner, "node": min(others)})
+        if list_stops(group.definition, definitions.get(name)):
+            return admission.Refusal("edits-stop-exclusive", {"group": name})
+    return None
 
 
 def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int) -> list[str]:

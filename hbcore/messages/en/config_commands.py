@@ -196,8 +196,24 @@ MESSAGES: dict[str, str] = {
     "show-applying": "applying version {version} ({done} of {total} nodes)",
     "edits-committed": "The edited files are committed as version {version}.",
     "edits-proposed": "The edited files are not committed yet, and version {version} still runs. They take effect "
-    "once all nodes have loaded them, unless they stop an exclusive resource. To apply them now, run `hbctl config "
-    "apply`.",
+    "once all nodes have loaded them. To apply them now, run `hbctl config apply`.",
+    "edits-need-operator": "Nothing was reloaded: {reason}",
+    "edits-stop-exclusive": "they would stop resources of the exclusive group {group}. Run `hbctl config apply` or "
+    "`hbctl config discard` there",
+    "alarm-config-needs-operator": "the edited files on {node} cannot take effect by themselves: {reason}",
+    "help-others-stopped": "with --local, or while hbcored is stopped: confirm that the other servers are off, or have "
+    "hbcored and its groups stopped",
+    "local-assumes-stopped": "This changes resources without asking the other servers. Each of these must be off, or "
+    "have hbcored and its groups stopped: {nodes}.",
+    "local-assumes-members": "This changes the node list without asking the other nodes. Each one that does not have "
+    "these files yet must be off, or have hbcored and its groups stopped.",
+    "local-confirm": "Have you verified that? [y/N]",
+    "local-unconfirmed": "Nothing was written. {assumption} Verify that, and repeat the command with --others-stopped.",
+    "local-server-running": "Nothing was written: hbcored is running on {node}, so resources cannot be changed with "
+    "--local. Omit that option, or run `hbctl cluster stop` there. Without a tunnel, copy the edited files to all "
+    "nodes, and run `hbctl config apply`.",
+    "local-address-answers": "Nothing was written: another host answers for {ip}, so a server still runs its group. "
+    "Make the change there, or stop it with `hbctl cluster stop`.",
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
     "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
     "use the edited files in {path} instead, run `hbctl config apply --local`.",

@@ -146,7 +146,7 @@ MESSAGES: dict[str, str] = {
     "man-service": "hbctl system install service installs hbcored.service, a Type=notify unit. systemd is notified "
     "when both processes are up (READY=1), when a reload begins and ends, and when hbcored begins to release its "
     "groups (STOPPING=1). WATCHDOG=1 is sent only while both processes are alive. systemctl stop releases the groups, "
-    "systemctl reload sends SIGHUP, and systemctl restart performs a hot restart, which keeps all resources running. "
+    "while systemctl reload and restart perform a hot restart, which keeps all resources running. "
     "Managed services are not killed with hbcored (KillMode=process).\n\n"
     "Do not enable a service that the cluster manages: only the cluster may start it.",
     "man-files": "/etc/ha.d: configuration. /var/lib/hbcore: persistent state. /run/hbcore: control socket and script "

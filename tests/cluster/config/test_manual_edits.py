@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import start_hbcored, until, write_file
+from tests.support.cluster.queries import event_codes, start_hbcored, until, write_file
 
 NODES = ("node1", "node2")
 SECOND = "192.168.100.101"
@@ -67,6 +67,13 @@ def run(c: Cluster, node: str, line: str) -> set[str]:
     return {message["code"] for message in json.loads(result.out)["messages"]}
 
 
+def refuse(c: Cluster, node: str, line: str) -> str:
+    """Run a command that must be refused, and return the code of its error."""
+    result = c.hbctl(node, *line.split(), "--json", "--yes")
+    assert result.code == 1, result
+    return str(json.loads(result.out)["error"]["code"])
+
+
 def stop_hbcored(c: Cluster, node: str) -> None:
     c.kill(node, "pulse", "TERM")
     until(lambda: not c.pids(node, "hbcore"), 30)
@@ -79,14 +86,17 @@ def test_identical_files_need_no_tunnel_but_a_restart_needs_an_operator() -> Non
             edit(c, node, "old", f"node2 {SECOND}/24\n")
         until(lambda: "alarm-config-edited" in list_alarms(c, "node1"))
         assert list_versions(c) == [1, 1]
-        for node in NODES:
-            c.kill(node, "pulse", "USR2")
+        assert "edits-proposed" in run(c, "node1", "system reload")
+        run(c, "node2", "system reload")
         until(lambda: list_versions(c) == [2, 2], 60)
 
         for node in NODES:
             edit(c, node, "new")
-        c.kill("node2", "pulse", "USR2")
-        assert "edits-proposed" in run(c, "node1", "system reload")
+        for node in NODES:
+            assert refuse(c, node, "system reload") == "edits-need-operator"
+            c.kill(node, "pulse", "USR2")
+        until(lambda: all(event_codes(c, node).count("daemon-reloaded") >= 2 for node in NODES), 60)
+        until(lambda: all("alarm-config-needs-operator" in list_alarms(c, node) for node in NODES), 30)
         assert (list_versions(c), list_running(c)) == ([2, 2], ["node1 old"])
         run(c, "node2", "config apply")
         assert (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"])
@@ -102,11 +112,28 @@ def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> No
         for node in NODES:
             edit(c, node, "old", f"node2 {SECOND}/24 db::web\n")
         for node in NODES:
-            assert "edits-proposed" in run(c, node, "system reload")
+            assert refuse(c, node, "system reload") == "change-checked-address"
         until(lambda: all("alarm-config-invalid" in list_alarms(c, node) for node in NODES))
         assert list_versions(c) == [3, 3]
         run(c, "node1", "config apply --force")
         assert list_versions(c) == [4, 4]
+
+
+@pytest.mark.slow
+def test_local_change_of_resources_needs_a_confirmation_that_is_not_visibly_false() -> None:
+    add = f"group add {SECOND}/24"
+    with start_pair() as c:
+        assert refuse(c, "node2", f"{add} --local --others-stopped") == "local-server-running"
+        run(c, "node2", "resource set db --start-timeout 77 --local")
+        until(lambda: list_versions(c) == [2, 2], 30)
+        stop_hbcored(c, "node2")
+        assert refuse(c, "node2", f"{add} --others-stopped") == "local-address-answers"
+        assert refuse(c, "node1", f"{add} --local") == "local-unconfirmed"
+        run(c, "node1", f"{add} --local --others-stopped")
+        assert list_versions(c) == [3, 2]
+        assert "declared-off" not in {reason["code"] for reason in c.status("node1")["nodes"][1]["reasons"]}
+        assert c.hbctl("node1", "maintenance", "on", "--yes").code == 0
+        assert refuse(c, "node1", f"group delete {VIP} --local --others-stopped") == "group-in-maintenance"
 
 
 @pytest.mark.slow
@@ -137,12 +164,14 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
         until(lambda: "why-edited-here" in list_alarms(c, "node2"), 30)
         assert c.hbctl("node2", "system", "reload").code == 1
         assert list_running(c) == []
+        edit(c, "node1", "other")
+        run(c, "node1", "config apply --local --others-stopped")
         run(c, "node2", "config discard")
         until(lambda: list_running(c) == ["node2 old"], 30)
 
-        for node, data in (("node1", "other"), ("node2", "new"), ("node2", "newer")):
-            edit(c, node, data)
-            run(c, node, "config apply --local")
+        for data in ("new", "newer"):
+            edit(c, "node2", data)
+            run(c, "node2", "config apply --local --others-stopped")
         until(lambda: list_running(c) == ["node2 newer"], 30)
         start_hbcored(c, "node1")
         until(lambda: "alarm-config-diverged" in list_alarms(c, "node1"), 30)
@@ -229,7 +258,7 @@ def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> No
     with start_pair() as c:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0
         for node, line, address in (
-            ("node1", f"group edit {VIP} --set {VIP}/24 {SECOND}/24 --local", SECOND),
+            ("node1", f"group edit {VIP} --set {VIP}/24 {SECOND}/24", SECOND),
             ("node2", "config rollback 1", VIP),
         ):
             run(c, node, line)
@@ -255,12 +284,12 @@ def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() ->
         stop_hbcored(c, "node2")
         final = {SECOND: "old", VIP: "new"}
         write("node1", {VIP: "old"})
-        run(c, "node1", "config apply --local")
+        run(c, "node1", "config apply --local --others-stopped")
         write("node1", final)
         assert "change-group-ambiguous" in c.hbctl("node1", "config", "apply", "--local", "--yes", "--json").out
         for names in ({SECOND: "old"}, final):
             write("node1", names)
-            run(c, "node1", "config apply --local")
+            run(c, "node1", "config apply --local --others-stopped")
         write("node2", final)
         start_hbcored(c, "node2")
         until(lambda: list_versions(c) == [4, 4], 30)

@@ -192,3 +192,20 @@ def test_refused_unit_does_not_mount_its_disk_on_a_standby(servers: list[Contain
     if mount == FILESYSTEM:
         node1.run("systemctl stop hbcored && hbctl system remove-gates --yes")
         node1.run("systemctl restart wrapper && ! mountpoint /srv/db")
+
+
+@pytest.mark.slow
+def test_systemctl_reload_commits_an_edit_or_fails_if_it_would_stop_the_database(servers: list[Container]) -> None:
+    add_group(servers, "systemd:db")
+    database = servers[0].run("systemctl show -P MainPID db")
+    for server in servers:
+        server.run("sed -i 's/systemd:db/& systemd:app/' /etc/ha.d/haresources && systemctl reload hbcored")
+    until(lambda: servers[0].execute("systemctl is-active app").returncode == 0, TIMEOUT_S, 0.5)
+    until(lambda: all(server.status()["groups"][0]["state"] == "started" for server in servers), TIMEOUT_S, 0.5)
+    for server in servers:
+        server.run("sed -i 's/ systemd:.*//' /etc/ha.d/haresources")
+        assert server.execute("systemctl reload hbcored").returncode == 1
+        assert "alarm-config-needs-operator" in {alarm["code"] for alarm in server.status()["alarms"]}
+        server.run("systemctl is-active hbcored")
+        server.run("test $(systemctl show -P MainPID hbcored) = $(cat /run/hbcore/hbcored.lock)")
+    assert servers[0].run("systemctl show -P MainPID db") == database

@@ -179,3 +179,20 @@ def test_provisioning_replaces_the_members_of_a_host_that_already_has_the_new_fi
     execute(plan_install(request, context))
     assert load_at_boot().nodes == ("n1", "n4", "n3")
     assert not plan_install(request, context).preview.changed
+
+
+def test_only_a_node_that_has_met_a_peer_asks_whether_the_others_are_stopped(context: AdminContext) -> None:
+    def find_assumption() -> str:
+        assumption = plan_apply(FORCE, context).preview.assumption
+        return assumption.code if assumption else ""
+
+    edit(context, "haresources", "n1", "n2")
+    assert find_assumption() == ""
+    edit(context, "haresources", "10.0.0.1", "10.0.0.2")
+    assert find_assumption() == "local-assumes-stopped"
+    edit(context, "ha.cf", "n3", "n3 n4")
+    assert find_assumption() == "local-assumes-members"
+    context.store.reset()
+    load_at_boot()
+    edit(context, "haresources", "10.0.0.2", "10.0.0.3")
+    assert find_assumption() == ""

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import list_node_versions, list_still_held, needs_operator
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -192,7 +192,7 @@ class SimConfigFollower:
             machine.daemon.inspect_host()
         proposal = Proposal()
         if self.has_edits:
-            is_harmless = not needs_operator(engine.state, self.files.config, machine.now)
+            is_harmless = not find_proposal_refusal(engine.state, self.files.config, machine.now)
             proposal = Proposal(self.files.digest, is_harmless and self.files == self._loaded_files)
         if proposal != engine.state.config_sync.proposal:
             machine.send_event(ProposalChanged(proposal))

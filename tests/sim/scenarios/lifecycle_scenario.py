@@ -23,7 +23,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
 from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
-from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions
 from hbcore.model.config import (
     MS,
     SECOND,
@@ -213,7 +213,7 @@ class LifecycleScenario:
         edited = self.edited_files.get(machine.name)
         proposal = Proposal()
         if edited is not None and edited.version.number > state.config.version.number:
-            proposal = Proposal(edited.version.digest, not needs_operator(state, edited, machine.now))
+            proposal = Proposal(edited.version.digest, not find_proposal_refusal(state, edited, machine.now))
         if proposal != state.config_sync.proposal:
             machine.send_event(ProposalChanged(proposal))
 

@@ -1,0 +1,52 @@
+"""Decide what the operator must confirm before a change is committed on this node only (docs/decisions/0047).
+
+Such a change cannot ask the other servers whether they still run what it moves or removes. The confirmation applies to
+one command, and is not stored: unlike `hbctl fence confirm`, it never lets a group start.
+"""
+
+from __future__ import annotations
+
+from hbcore.admin import service
+from hbcore.admin.change.changeset import Changeset, find_daemon, is_host_config
+from hbcore.admin.check import members
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema.base import Message
+from hbcore.config.load import parse_draft
+from hbcore.model.config import ClusterConfig
+
+
+def find_assumption(draft: Changeset) -> Message | None:
+    """Return the value for `DraftResult.assumption`. A node that has never met a peer needs no confirmation.
+
+    Raises:
+        ControlError: This node can see that another server is running.
+    """
+    if draft.rollout is not None or draft.has_errors or not is_host_config(draft.store.config_dir):
+        return None
+    accepted = draft.store.read_accepted_ha_cf()
+    # A running daemon checks a new node list itself. A member that has missed one rejoins while the others run.
+    if members.check_node_list(accepted, draft.after["ha.cf"]) and not service.find_pid():
+        return make_message("local-assumes-members")
+    config = parse_draft(draft.before)
+    if not draft.is_structural or get_local_node_name() in config.witnesses:  # nobody fetches from a witness
+        return None
+    servers = list(config.resource_nodes)
+    if (daemon := find_daemon(draft.store.config_dir)) is not None:
+        servers = [node for node in servers if node != daemon.local_node]
+        for node in daemon.status.nodes:
+            if node.name in servers and node.contact in ("two-way", "one-way"):
+                raise ControlError("local-server-running", node=node.name)
+    if accepted is None or not servers:
+        return None
+    _require_unused_addresses(config)
+    return make_message("local-assumes-stopped", nodes=", ".join(servers))
+
+
+def _require_unused_addresses(config: ClusterConfig) -> None:
+    """Refuse if another host answers for a virtual IP. That shows a running server even without heartbeats."""
+    from hbcore.admin.check.addresses import find_used_addresses  # slow to load
+
+    addresses = [address for group in config.groups for address in group.addresses]
+    if config.trusts_arp and (used := find_used_addresses(addresses, "haresources")):
+        raise ControlError("local-address-answers", ip=used[0].values[0])
