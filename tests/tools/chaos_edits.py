@@ -394,8 +394,10 @@ class EditRound:
             reloaded = [self._run_command(target, "system", "reload") for target in self._cluster.nodes]
             if edit in SELF_COMMITTING_EDITS:
                 return all(reloaded)
-        options = ["--local"] if method is Method.LOCAL else []
-        return self._run_command(node, "config", "apply", "/etc/ha.d", *options)
+        # The other servers are running, so a structural change is refused with --local.
+        if method is Method.LOCAL and self._run_command(node, "config", "apply", "/etc/ha.d", "--local"):
+            return True
+        return self._run_command(node, "config", "apply", "/etc/ha.d")
 
     def _resolve_divergence(self) -> None:
         """Choose the version of a random server, and wait until all nodes run it."""

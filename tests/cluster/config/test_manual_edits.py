@@ -199,7 +199,7 @@ def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() ->
         time.sleep(2)
         assert list_running(c) == []
         edit(c, "node2", "new")
-        run(c, "node2", "config apply --local --force")
+        run(c, "node2", "config apply --force")
         until(lambda: (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"]), 30)
 
         stop_hbcored(c, "node1")
@@ -224,7 +224,7 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
             assert list_running(c) == ["node1 new"]
             time.sleep(0.5)
         edit(c, "node1", "new")
-        run(c, "node1", "config apply --local --force")
+        run(c, "node1", "config apply --force")
         until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
         assert list_running(c) == ["node1 new"]
 

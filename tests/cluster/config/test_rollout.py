@@ -141,8 +141,9 @@ def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> N
 
 @pytest.mark.slow
 def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "add", SECOND, "--local").code == 0
-    until(lambda: len(_haresources(c)) == 1 and _owner(c, "node2", SECOND) != "", 40)
+    assert c.hbctl("node1", "group", "add", SECOND).code == 0
+    assert c.hbctl("node1", "group", "edit", SECOND, "--name", "second", "--local").code == 0
+    until(lambda: "second" in {group["display_name"] for group in c.status("node2")["groups"]}, 40)
     _delete_group(c, SECOND)
 
 

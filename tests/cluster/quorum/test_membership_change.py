@@ -158,7 +158,7 @@ def test_node_add_continues_when_a_node_dies_after_the_first_commit(c: Cluster) 
     copy_config(c, "node1", "node3")
     c.power_on("node3")
     until(lambda: c.status("node3"), 60)
-    for command in ("cluster stop --force", "config apply --local --force --yes"):
+    for command in ("cluster stop --force", "config apply --local --force --others-stopped --yes"):
         result = c.hbctl("node3", *command.split())
         assert result.code == 0, result
     c.power_off("node3")

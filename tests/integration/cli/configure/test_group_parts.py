@@ -9,9 +9,11 @@ from typing import Any
 
 import pytest
 
+from hbcore.admin.change import commit_checks
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.config.load import load_config
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import SECOND, AllFail, GroupDef, OnFail
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
@@ -254,6 +256,11 @@ def test_dependent_has_one_primary_whose_storage_cannot_be_deleted(place: Path) 
     assert "constraint-one-primary" in str(hbctl(place, "constraint add web runs-with dns")[1])
     assert hbctl(place, "group delete share")[1]["error"]["code"] == "group-storage-needed"
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "group-storage-needed"
+    store = VersionStore(place)
+    files = store.read_files()
+    edited = {**files, "haresources": (files["haresources"] or b"").replace(b"Filesystem::nas:/a::/a::nfs", b"")}
+    error = commit_checks.check_manual_edit(store, files, edited)
+    assert error is not None and error.code == "group-storage-needed"
     change(place, "resource disable Filesystem")
     change(place, "group edit web --runs-with dns")
     change(place, "group delete share")
