@@ -136,6 +136,11 @@ class Changeset(Struct, frozen=True):
         return is_structural(parse_draft(self.before).groups, parse_draft(self.after).groups)
 
     @property
+    def _needs_admission(self) -> bool:
+        """True if the change is structural, or may be so for a node that has a superseded version."""
+        return self.is_structural or bool(self.superseded)
+
+    @property
     def group_match(self) -> GroupMatch:
         """Which of the new groups continue which of the old ones."""
         return identities.match_files(self.before, self.after, self.known_predecessors)
@@ -183,9 +188,9 @@ class Changeset(Struct, frozen=True):
             self._propose_groups(), restore=self.restore, overrides=self._derive_overrides(self.store.read_committed())
         )
         try:
-            effects = rollout.forecast(proposed, wait=self.is_structural)
+            effects = rollout.forecast(proposed, wait=self._needs_admission)
         except ControlError as error:
-            if self.is_structural or error.code in REFUSAL_CODES:
+            if self._needs_admission or error.code in REFUSAL_CODES:
                 raise
             text = coded("forecast-failed", reason=error.message.coded)
             warning = ConfigFinding(severity="warning", code="forecast-failed", text=text, location="haresources")
@@ -198,7 +203,7 @@ class Changeset(Struct, frozen=True):
 
     def require_admission(self) -> None:
         """Raise ControlError if this is a structural change of a running cluster that may not be committed now."""
-        if self.rollout is not None and self.is_structural:
+        if self.rollout is not None and self._needs_admission:
             self.rollout.forecast(self._propose_groups(), wait=True, admit_only=True)
         elif self.is_structural and (daemon := find_daemon(self.store.config_dir)):
             proposed = msgspec.structs.replace(self._propose_groups(), local_only=True, parent=None)

@@ -54,18 +54,21 @@ def find_refusal(
         groups: All groups of the new version.
         now_ns: The current time.
         superseded: The diverged versions that the change replaces too. A peer may have applied one of them instead.
+            Their groups are unknown here, so the change counts as structural.
         local_only: Judge only this node, because each of the others either judges the same files itself, or is
             stopped according to the operator.
     """
     if name := find_frozen_change(state, groups, state.config.voters, now_ns):
         return Refusal("group-in-maintenance", {"group": name})
-    if not is_structural(state.config.groups, groups):
+    if not superseded and not is_structural(state.config.groups, groups):
         return None
     leftovers = list(_iter_local_leftovers(state))
     if not local_only:
         if refusal := _check_peers(state, {state.config.version, *superseded}, now_ns):
             return refusal
         leftovers += _iter_peer_leftovers(state, now_ns)
+    elif _runs_older_version(state, now_ns):
+        return Refusal(PENDING, {"node": state.node_name})
     if leftovers:
         return _describe_leftovers(state, leftovers)
     return None
@@ -110,6 +113,15 @@ def _list_unaccounted_nodes(state: EngineState, now_ns: int) -> list[str]:
     silent = [peer for peer in state.server_peers if not peer.is_in_contact(now_ns)]
     unaccounted = {peer.name for peer in silent if not off.runs_nothing(state, peer, now_ns)}
     return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
+
+
+def _runs_older_version(state: EngineState, now_ns: int) -> bool:
+    """True if this node may run resources, and another server has a newer version that may have removed them."""
+    if not any(_may_run(group.lifecycle.run_state, is_frozen=group.frozen) for group in state.groups.values()):
+        return False
+    own = state.config.version
+    versions = (peer.report.config_version for peer in state.server_peers if peer.is_in_contact(now_ns))
+    return any(version.number > own.number and version.digest != own.digest for version in versions)
 
 
 def _iter_local_leftovers(state: EngineState) -> Iterator[_Leftover]:

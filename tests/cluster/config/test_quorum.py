@@ -43,6 +43,8 @@ def test_majority_accepts_a_change_and_minority_refuses_it() -> None:
     with Cluster(nodes=NODES[:3]) as c:
         start(c, NODES[:3])
         power_off(c, "node3")
+        assert_refused(c, "change-node-unreachable", "add", ADDRESS)
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node3").code == 0)
         assert c.hbctl("node1", "group", "add", ADDRESS).code == 0
         power_off(c, "node2")
         assert_refused(c, "change-no-quorum", "delete", ADDRESS)
