@@ -52,9 +52,10 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 251 bytes for the other fields.
+    A heartbeat needs 15 bytes per echo, 18 bytes per group, `NodeReport.departures`, and at most 251 further bytes.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 251 - 15 * (nodes - 1)) // 18)
+    departures_bytes = 1 if nodes <= 7 else 5  # msgpack fits seven bits into one byte
+    return min(MAX_GROUPS, (MAX_BYTES - 251 - departures_bytes - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
@@ -257,6 +258,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     proposal: Proposal = Proposal()
     is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
     fence_delay_ms: int = DEFAULT_FENCE_DELAY_NS // MS  # the sender's `Timing.fence_delay_ns`, 0..2**32-1
+    departures: int = 0  # bit N: the last that the sender heard of node number N was a clean shutdown; 0 in a pair
 
     @property
     def macs(self) -> tuple[bytes, ...]:

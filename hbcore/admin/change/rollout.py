@@ -60,7 +60,12 @@ EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource 
 PROGRESS_DELAY_S, PROGRESS_INTERVAL_S = 2.0, 10.0  # when a wait is first reported, and how often after that
 LINK_TIMEOUT_S = 10.0  # for the first heartbeat on a link; allows for ARP and multicast snooping
 # By refusal: long enough for a heartbeat, or for a node to fetch a version and stop an ordinary service.
-ADMISSION_WAITS_S = {admission.NODE_UNREACHABLE: 2.0, admission.NO_MAJORITY: 2.0, admission.PENDING: 10.0}
+ADMISSION_WAITS_S = {
+    admission.NODE_UNREACHABLE: 2.0,
+    admission.DEPARTURE_IN_DOUBT: 2.0,
+    admission.NO_MAJORITY: 2.0,
+    admission.PENDING: 10.0,
+}
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")
 

@@ -129,6 +129,27 @@ def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     return permits(state, peer, Purpose.ASSUME_IDLE, now_ns)
 
 
+def encode_departures(state: EngineState) -> int:
+    """Return this node's `NodeReport.departures`. In a pair, there is nobody to tell."""
+    return sum(_get_bit(state, peer) for peer in state.peers.values() if peer.left) if len(state.peers) > 1 else 0
+
+
+def is_departure_in_doubt(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the nodes in contact disagree on whether the absent peer has left, and it is not confirmed off.
+
+    A node that has missed the departure, or has rebooted since, would fence the peer before it starts a new exclusive
+    resource. Or that node is right, because it has heard the peer return.
+    """
+    if peer.is_in_contact(now_ns) or find_confirmation(state, peer) is not None:
+        return False
+    reports = (other.report for other in state.peers.values() if other.is_in_contact(now_ns))
+    return any(bool(report.departures & _get_bit(state, peer)) != peer.left for report in reports)
+
+
+def _get_bit(state: EngineState, peer: PeerView) -> int:
+    return 1 << (state.encode_vote(peer.name) - 1)
+
+
 def find_replicated(state: EngineState, peer: PeerView) -> Confirmation | None:
     """Return the replicated confirmation that the peer is off, even if the peer has restarted since; or None."""
     override = state.overrides.get(OFF_OVERRIDE, peer.name)

@@ -20,6 +20,7 @@ from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # These refusals may end with the next heartbeat, so a command waits briefly before it reports one.
 NODE_UNREACHABLE = "change-node-unreachable"
+DEPARTURE_IN_DOUBT = "change-departure-in-doubt"
 NO_MAJORITY = "change-no-quorum"
 PENDING = "change-awaits-earlier"
 
@@ -96,6 +97,9 @@ def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], vote
 
 def _check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns: int) -> Refusal | None:
     """Refuse unless a majority has one of the `versions`, and so does every server that may run something."""
+    for peer in state.server_peers:
+        if off.is_departure_in_doubt(state, peer, now_ns):
+            return Refusal(DEPARTURE_IN_DOUBT, {"node": peer.name})
     if nodes := _list_unaccounted_nodes(state, now_ns):
         return Refusal(NODE_UNREACHABLE, {"node": nodes[0]})
     present = {name for name, peer in state.peers.items() if peer.is_in_contact(now_ns)}

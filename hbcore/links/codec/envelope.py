@@ -11,9 +11,9 @@ The layout is big-endian, with sizes in bytes:
 The digest covers all other fields. It has 4, 16, 20 or 32 bytes, depending on the key's method. `udp_payload` defines
 the payload.
 
-The largest heartbeat without overrides (64 groups, 8 service interfaces, every number at its limit, sha256) has 1417
+The largest heartbeat without overrides (64 groups, 8 service interfaces, every number at its limit, sha256) has 1418
 bytes and always fits, so only overrides are ever deferred. In the tutorial's cluster (one group, one service interface,
-sha1), a heartbeat has 145 bytes after startup and 149 after years. Each further group adds 18, and sha256 adds 12.
+sha1), a heartbeat has 146 bytes after startup and 150 after years. Each further group adds 18, and sha256 adds 12.
 """
 
 from __future__ import annotations

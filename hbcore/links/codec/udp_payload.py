@@ -85,6 +85,7 @@ class _ReportPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True
     overrides: Annotated[tuple[WireOverride, ...], Meta(max_length=MAX_OVERRIDES)]
     alarm_flags: Annotated[int, Meta(ge=0, le=MAX_ALARM_FLAGS)]
     config_version: Annotated[bytes, Meta(max_length=12)]  # `pack_config_version`
+    departures: Uint32
 
 
 _pack = msgspec.msgpack.Encoder().encode
@@ -177,6 +178,7 @@ def _encode_report(report: NodeReport, overrides: tuple[WireOverride, ...]) -> b
             overrides=overrides,
             alarm_flags=report.alarm_flags,
             config_version=version_bits.to_bytes(4, "big") + digests,
+            departures=report.departures,
         )
     )
 
@@ -208,5 +210,6 @@ def _decode_report(data: bytes) -> NodeReport:
         alarm_flags=wire.alarm_flags,
         config_version=config_version,
         proposal=proposal,
+        departures=wire.departures,
         is_handing_over=fields.is_handing_over(version_bits),
     )

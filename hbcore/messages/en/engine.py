@@ -541,6 +541,9 @@ MESSAGES: dict[str, str] = {
     "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
     "changed. Bring it back, or run `hbctl node fence {node}`. If you are sure that it is off, run "
     "`hbctl fence confirm {node}`",
+    "change-departure-in-doubt": "{node} has left the cluster, but not every node can confirm that, for example after "
+    "a reboot. A change of resources could get it fenced. Run `hbctl cluster start` on {node}, or power it off and run "
+    "`hbctl fence confirm {node}`",
     "change-awaits-earlier": "{node} has not applied an earlier change yet, and resources change one version at a "
     "time. See `hbctl status` on {node}, and then try again",
     "change-stop-failed": "{node} has failed to stop a resource that an earlier change made obsolete. Stop it by hand, "

@@ -90,6 +90,7 @@ def largest_heartbeat() -> Heartbeat:
             proposal=Proposal(2**32 - 1, is_ready=True),
             is_handing_over=True,
             fence_delay_ms=2**32 - 1,
+            departures=1,
         ),
         (65535,) * MAX_GROUPS,
     )

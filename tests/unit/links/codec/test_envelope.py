@@ -75,6 +75,7 @@ def test_encoding_matches_hand_computed_bytes() -> None:
         [],
         0,  # alarm flags
         bytes(8),  # the number and the digest of the configuration version
+        0,  # departures
     ]
     payload = msgspec.msgpack.encode(
         [
@@ -102,13 +103,13 @@ def test_unchanged_report_decodes_to_the_same_object() -> None:
     assert round_trip(SAMPLE_HEARTBEAT).report is first.report, "the cache survives other reports"
 
 
-@pytest.mark.parametrize("nodes", [3, 5, 8, 32])
+@pytest.mark.parametrize("nodes", [3, 5, 7, 8, 32])
 def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
     heartbeat, count = largest_heartbeat(), max_groups(nodes)
     heartbeat = replace(
         heartbeat,
         header=replace(heartbeat.header, echoes=heartbeat.header.echoes * (nodes - 1)),
-        report=replace(heartbeat.report, groups=heartbeat.report.groups[:count]),
+        report=replace(heartbeat.report, groups=heartbeat.report.groups[:count], departures=2**nodes - 1),
         ping_ages_ms=heartbeat.ping_ages_ms[:count],
     )
     assert len(encode(heartbeat, KEYS[3])) <= MAX_BYTES
@@ -158,12 +159,12 @@ def test_crc_is_plain_crc32() -> None:
 def test_heartbeat_sizes_match_the_module_docstring() -> None:
     echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], seq=2**31 + 5)
     old = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (145, 149)
-    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 163
+    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (146, 150)
+    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 164
     data = encode(largest_heartbeat(), KEYS[3])
-    assert len(data) == 1417 < MAX_BYTES
+    assert len(data) == 1418 < MAX_BYTES
     assert decode(data, KEYRING, CLUSTER, 256) == largest_heartbeat()
-    for figure in ("1417", "145 bytes", "149 after", "adds 18"):
+    for figure in ("1418", "146 bytes", "150 after", "adds 18"):
         assert figure in (envelope.__doc__ or "")
 
 
