@@ -643,14 +643,14 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
         group.ownership.revoke_inheritance()
     code = "lease-expired-stall" if refused else "lapsed"
     if group.phase is GroupPhase.PROBING:
-        lifecycle.set_lease_expiry(at_ns)  # handled once the probe has finished
+        lifecycle.expired_ns = at_ns  # handled once the probe has finished
     elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
-        lifecycle.set_lease_expiry(0)
+        lifecycle.expired_ns = 0
         group.log.add("found-shut", "warning", "failure")
     elif group.phase in ACTIVE_PHASES:
         if not group.is_owner:
             group.ownership.confirm(group.ownership.epoch, "found")  # so that the stop ends in a normal release
-        lifecycle.set_lease_expiry(now_ns)
+        lifecycle.expired_ns = now_ns
         group.log.add(code, "error", "failure")
         lifecycle.begin_stop(now_ns, AfterStop.SUSPEND, OwnershipLoss.LEASE_EXPIRED)
     elif group.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED) and not lifecycle.removing_addresses:

@@ -11,7 +11,7 @@ from hbcore.engine import controller, idle_groups
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.groups.resource_state import Operation, ResourcePhase
+from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, StartEvidence
 from hbcore.engine.policy import delayed_takeover, eligibility
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
@@ -89,10 +89,9 @@ def owner() -> EngineState:
         ("service", {"state": ResourcePhase.UNKNOWN}),
         ("service", {"record": None}),
         ("service", {"op": 1, "operation": Operation.STOP}),
-        ("service", {"state": ResourcePhase.STOPPED, "is_unprobed": True}),
-        ("service", {"is_deferred": True, "is_unprobed": True}),
+        ("service", {"deferral": Deferral.UNPROBED}),
         ("service", {"is_obsolete": True}),
-        ("service", {"state": ResourcePhase.FAILED, "is_settling": True}),
+        ("service", {"state": ResourcePhase.FAILED, "start_evidence": StartEvidence.SETTLING}),
         ("service", {"op": 0, "next_monitor_ns": 0}),
     ],
     ids=str,

@@ -196,7 +196,7 @@ class Group:
         """The addresses that wait to join the group while it runs here. A peer may have them in their old group."""
         if self.is_cleared or not self.lifecycle.is_managed:
             return ()
-        joined = (entry.resource.address for entry in self.lifecycle.resources if not entry.is_deferred)
+        joined = (entry.resource.address for entry in self.lifecycle.resources if not entry.deferral)
         joined_ips = {address.ip for address in joined if address}
         return tuple(ip for ip in self.uncleared_ips if ip not in joined_ips)
 

@@ -19,10 +19,13 @@ from hbcore.engine.groups.resource_state import (
     NOT_RUNNING_OUTCOMES,
     STANDBY_PROBE_NS,
     STATUS_RETRY_NS,
+    Deferral,
     MonitorFinding,
     Operation,
     ResourcePhase,
     ResourceState,
+    StartEvidence,
+    StopEvidence,
 )
 from hbcore.model.commands import MessageArgs
 from hbcore.model.config import NEVER, SECOND, Resource
@@ -153,7 +156,8 @@ class GroupLifecycle:
                 previous.remove(entry)
                 has_new_action = entry.resource.policy.on_fail is not resource.policy.on_fail
                 entry.redefine(resource, now_ns)
-                entry.is_deferred |= follows_new and not entry.may_run
+                if follows_new and not entry.may_run:
+                    entry.deferral = entry.deferral or Deferral.WAITING
                 if has_new_action:
                     self._count_check_failure(now_ns, entry)
             entry.is_obsolete = False
@@ -180,7 +184,7 @@ class GroupLifecycle:
             entry.record = record.stage
             entry.has_said_running = record.has_said_running
             entry.has_said_stopped = record.has_said_stopped
-            entry.is_settling = record.is_settling
+            entry.start_evidence = StartEvidence.SETTLING if record.is_settling else None
             entry.long_start_since_ns = record.long_start_since_ns
 
     def skip_probe(self) -> None:
@@ -188,7 +192,7 @@ class GroupLifecycle:
         for entry in self.resources:
             entry.state = ResourcePhase.STOPPED
             entry.record = None
-            entry.is_unprobed = False
+            entry.deferral = Deferral.WAITING if entry.deferral else None
             entry.op = 0
             entry.next_monitor_ns = NEVER
 
@@ -200,11 +204,11 @@ class GroupLifecycle:
 
     @property
     def has_deferred(self) -> bool:
-        return any(entry.is_deferred for entry in self.resources)
+        return any(entry.deferral for entry in self.resources)
 
     @property
     def has_unprobed(self) -> bool:
-        return any(entry.is_unprobed for entry in self.resources)
+        return any(entry.deferral is Deferral.UNPROBED for entry in self.resources)
 
     @property
     def is_restarting(self) -> bool:
@@ -216,8 +220,8 @@ class GroupLifecycle:
         """The resources that neither are deferred nor depend on a deferred one."""
         if not self.has_deferred:
             return self.resources
-        reachable = takewhile(lambda entry: not (entry.is_deferred and entry.resource.is_service), self.resources)
-        return [entry for entry in reachable if not entry.is_deferred]
+        reachable = takewhile(lambda entry: not (entry.deferral and entry.resource.is_service), self.resources)
+        return [entry for entry in reachable if not entry.deferral]
 
     def mark_obsolete(self, resources: Collection[Resource], now_ns: int, *, is_restart: bool = True) -> None:
         """Have these resources stopped, without stopping the group. Nothing starts until `use_resources`.
@@ -249,29 +253,33 @@ class GroupLifecycle:
 
     def defer_stopped_resources(self) -> None:
         for entry in self._stopped_resources:
-            entry.is_deferred = True
+            entry.deferral = entry.deferral or Deferral.WAITING
 
     def probe_deferred(self, now_ns: int) -> None:
         """End the deferral in a group that this node does not run, and probe the new resources."""
         for entry in self.resources:
-            if entry.is_unprobed:
+            if entry.deferral is Deferral.UNPROBED:
                 entry.set_state(ResourcePhase.UNKNOWN, now_ns)
                 entry.op = 0
-            entry.is_deferred = entry.is_unprobed = False
+            entry.deferral = None
         if self.phase is GroupPhase.IDLE and not self.fully_probed:
             self.enter_phase(GroupPhase.PROBING, now_ns)
 
     def start_deferred(self, now_ns: int) -> None:
         """End the deferral in a group that this node owns. A running group adopts or starts those resources."""
         for entry in self.resources:
-            entry.is_deferred = False
+            entry.deferral = None
         if self.phase is GroupPhase.RUNNING:
             self._prepare_start(now_ns)
             self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def _next_deferred_probes(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Probe the new resources of an active group. They run as monitors, so that they delay no stop."""
-        due = [entry for entry in self.resources if entry.is_unprobed and not entry.op and now_ns >= entry.retry_ns]
+        due = [
+            entry
+            for entry in self.resources
+            if entry.deferral is Deferral.UNPROBED and not entry.op and now_ns >= entry.retry_ns
+        ]
         return self._probe(due, Operation.MONITOR, now_ns, next_op)
 
     # -- Properties ----------------------------------------------------------------------------------------------------
@@ -316,7 +324,7 @@ class GroupLifecycle:
                 entry.record,
                 entry.has_said_running,
                 entry.has_said_stopped,
-                entry.is_settling,
+                entry.start_evidence is StartEvidence.SETTLING,
                 entry.long_start_since_ns,
             )
             for entry in self.resources
@@ -398,7 +406,7 @@ class GroupLifecycle:
 
     @property
     def _is_incomplete(self) -> bool:
-        return any(entry.is_start_unconfirmed or entry.is_deferred for entry in self.resources)
+        return any(entry.is_start_unconfirmed or entry.deferral for entry in self.resources)
 
     @property
     def needs_recovery(self) -> bool:
@@ -415,9 +423,8 @@ class GroupLifecycle:
         phase = self.phase
         if phase is GroupPhase.CLAIMING and self.has_instance:  # in a pair, what was found keeps running
             phase = GroupPhase.FOUND
-        if phase in ACTIVE_PHASES and self._is_incomplete:
-            return GroupRunState.STARTING
-        if self.needs_recovery or (phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
+        is_found_in_part = phase is GroupPhase.FOUND and len(self.running) < len(self.resources)
+        if is_found_in_part or self.needs_recovery or (phase in ACTIVE_PHASES and self._is_incomplete):
             return GroupRunState.STARTING
         return GroupRunState.FAILED if phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[phase]
 
@@ -498,7 +505,7 @@ class GroupLifecycle:
 
     def _prepare_start(self, now_ns: int) -> None:
         for entry in self.running:
-            if not entry.presumed_running:
+            if entry.start_evidence is not StartEvidence.PRESUMED:
                 entry.record = RecordStage.STARTED
             elif not entry.long_start_since_ns:
                 self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
@@ -575,7 +582,7 @@ class GroupLifecycle:
         """Stop managing the resources. The result of a monitor in progress is discarded."""
         for entry in self.resources:
             entry.op = entry.retry_ns = 0
-            entry.is_settling = False
+            entry.end_settling()
             entry.long_start_since_ns = 0
             entry.next_monitor_ns = now_ns + MAINTENANCE_PROBE_NS
         self.expired_ns, self.removing_addresses, self.has_started = 0, False, False
@@ -585,7 +592,7 @@ class GroupLifecycle:
     def forget_states(self) -> None:
         """Discard all results, including those of monitors in progress, so that the resources are probed again."""
         for entry in self.resources:
-            if entry.is_unprobed:
+            if entry.deferral is Deferral.UNPROBED:
                 continue
             entry.state = ResourcePhase.UNKNOWN
             entry.retry_ns = entry.next_monitor_ns = 0
@@ -601,10 +608,6 @@ class GroupLifecycle:
                 entry.record = RecordStage.STARTED
         self.opened_ns = now_ns
         self.enter_phase(GroupPhase.FOUND, now_ns)
-
-    def set_lease_expiry(self, at_ns: int) -> None:
-        """Record when the lease expired. Pass 0 to clear a recorded expiry."""
-        self.expired_ns = at_ns
 
     def remove_addresses_now(self, loss: OwnershipLoss) -> None:
         """Remove the addresses at once during a stop that is already in progress, and make `loss` its reason."""
@@ -724,29 +727,30 @@ class GroupLifecycle:
             return self._probe(due, Operation.PROBE, now_ns, next_op) or self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
-            return self._probe([entry for entry in due if not entry.is_unprobed], Operation.MONITOR, now_ns, next_op)
+            return self._probe(
+                [entry for entry in due if entry.deferral is not Deferral.UNPROBED], Operation.MONITOR, now_ns, next_op
+            )
         if self.phase in ACTIVE_PHASES and self.has_obsolete:
-            return self._next_obsolete_stop(now_ns, next_op)
+            return self._stop_next_batch([entry for entry in self.resources if entry.is_obsolete], now_ns, next_op)
         if self.phase in ACTIVE_PHASES and may_probe and (probes := self._next_deferred_probes(now_ns, next_op)):
             return probes
         if self.phase is GroupPhase.STARTING:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
             return self._next_monitors(self.resources, now_ns, next_op)
-        if self.phase is GroupPhase.IDLE:
-            return self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.RECOVERING:
             return self._next_recovery_stop(now_ns, next_op)
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
-            stops = self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
-            return stops or self._next_standby_probes(now_ns, next_op)
-        return []
+            stops = self._next_address_removals(now_ns, next_op)
+            if not stops and (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
+                stops = self._stop_next_batch(self.resources, now_ns, next_op)
+            if stops:
+                return stops
+        return self._next_standby_probes(now_ns, next_op)
 
     def advance_urgent(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Like `advance`, while the group waits for its dependents. Only the addresses of a lost group are removed."""
-        if self.phase in ACTIVE_PHASES:
-            return []
-        return self._next_address_removals(now_ns, next_op)
+        return [] if self.phase in ACTIVE_PHASES else self._next_address_removals(now_ns, next_op)
 
     def _probe(self, due: list[ResourceState], purpose: Operation, now_ns: int, next_op: int) -> list[RunOperation]:
         """Probe the resources. The state of a script that is declared to have no status follows from its record."""
@@ -771,7 +775,9 @@ class GroupLifecycle:
         watched = [entry for entry in self.resources if entry.is_expected_stopped]
         for entry in watched:
             if not entry.next_monitor_ns:
-                entry.schedule_monitor(now_ns, EARLY_MONITOR_NS if entry.is_stop_unverified else STANDBY_PROBE_NS)
+                entry.schedule_monitor(
+                    now_ns, EARLY_MONITOR_NS if entry.stop_evidence is StopEvidence.UNVERIFIED else STANDBY_PROBE_NS
+                )
             elif entry.next_monitor_ns <= now_ns and (entry.is_shared or not entry.resource.is_monitored):
                 entry.finding = None
                 entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)
@@ -806,7 +812,7 @@ class GroupLifecycle:
         self.has_started = True
         self._begin_uptime(now_ns)
         for entry in self.running:
-            if entry.is_settling:
+            if entry.start_evidence is StartEvidence.SETTLING:
                 entry.schedule_monitor(now_ns, 0)
             else:
                 entry.schedule_early_monitor(now_ns)
@@ -816,7 +822,7 @@ class GroupLifecycle:
         """Log the start, which ends the group's outage, unless a resource or its first passed check is still due."""
         if self.up_since_ns or self.phase is not GroupPhase.RUNNING or self.needs_recovery:
             return
-        if not any(entry.is_deferred or entry.awaits_check for entry in self.resources):
+        if not any(entry.deferral or entry.awaits_check for entry in self.resources):
             self.up_since_ns = now_ns
             self.log.add("group-started", kind="start")
 
@@ -844,7 +850,11 @@ class GroupLifecycle:
 
         scripts = (entry for entry in self.resources if entry.resource.agent != "address")
         affected = list(dropwhile(is_unaffected, scripts))
-        if affected and affected[0].state is ResourcePhase.STARTED and affected[0].presumed_running:
+        if (
+            affected
+            and affected[0].state is ResourcePhase.STARTED
+            and affected[0].start_evidence is StartEvidence.PRESUMED
+        ):
             del affected[0]  # it needs only a start, but the later resources must not run meanwhile
         return [entry for entry in affected if entry.state is not ResourcePhase.STOPPED]
 
@@ -863,16 +873,15 @@ class GroupLifecycle:
             return [self._run(entry, Operation.BEFORE_STOP, timeout_ns, next_op)]
         return [self._stop(entry, now_ns, next_op)]
 
-    def _next_obsolete_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        return self._stop_next_batch([entry for entry in self.resources if entry.is_obsolete], now_ns, next_op)
-
     def _needs_status_before_stop(self, entry: ResourceState) -> bool:
         """True if the service of a script may have died since its last monitor; see `_may_restart_unstopped`."""
         resource = entry.resource
         if not (self.exclusive and resource.may_be_script and resource.is_service and resource.policy.has_status):
             return False
         return (
-            entry.record is RecordStage.STARTED and not entry.is_dead and entry.operation is not Operation.BEFORE_STOP
+            entry.record is RecordStage.STARTED
+            and entry.stop_evidence is not StopEvidence.DIED
+            and entry.operation is not Operation.BEFORE_STOP
         )
 
     def _next_address_removals(self, now_ns: int, next_op: int) -> list[RunOperation]:
@@ -889,11 +898,6 @@ class GroupLifecycle:
         ]
         due = [entry for entry in due if not entry.op and now_ns >= entry.retry_ns]
         return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
-
-    def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        if not (self.phase is GroupPhase.STOPPING or self.is_precautionary_stop):
-            return []
-        return self._stop_next_batch(self.resources, now_ns, next_op)
 
     def _stop_next_batch(self, entries: list[ResourceState], now_ns: int, next_op: int) -> list[RunOperation]:
         """Stop the last of `entries` that may be running, once no operation but a long start of theirs is pending."""
@@ -982,12 +986,11 @@ class GroupLifecycle:
             entry.retry_ns = now_ns + STATUS_RETRY_NS
             self._warn(MonitorFinding.UNKNOWN, entry)
         elif entry.state is ResourcePhase.FAILED:
-            entry.failures += 1
-            self._warn("probe-failed", entry)
-        if entry.is_unprobed and entry.state is ResourcePhase.UNKNOWN:
+            self._count_failure("probe-failed", entry)
+        if entry.deferral is Deferral.UNPROBED and entry.state is ResourcePhase.UNKNOWN:
             entry.state = ResourcePhase.STOPPED  # until the probe is repeated
-        else:
-            entry.is_unprobed = False
+        elif entry.deferral:
+            entry.deferral = Deferral.WAITING
 
     def _is_absent(self, entry: ResourceState) -> bool:
         """True if a resource whose agent is not installed counts as stopped, as it does in Pacemaker.
@@ -1000,9 +1003,9 @@ class GroupLifecycle:
         return all(other.is_shared or other.record in (None, RecordStage.SUSPECTED) for other in self.resources)
 
     def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        if entry.is_unprobed and self.phase not in ACTIVE_PHASES:  # it is probed again after the stop
+        if entry.deferral is Deferral.UNPROBED and self.phase not in ACTIVE_PHASES:  # it is probed again after the stop
             return
-        if self.phase is GroupPhase.MAINTENANCE or entry.is_unprobed:
+        if self.phase is GroupPhase.MAINTENANCE or entry.deferral is Deferral.UNPROBED:
             self._probe_done(now_ns, entry, event)
             return
         outcome = entry.interpret(now_ns, event.outcome)
@@ -1016,7 +1019,7 @@ class GroupLifecycle:
             entry.record_recheck_result(now_ns, outcome)
 
     def _status_before_stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
-        entry.is_dead = entry.interpret(now_ns, event.outcome) is OperationOutcome.STOPPED
+        entry.set_died(entry.interpret(now_ns, event.outcome) is OperationOutcome.STOPPED)
 
     def _apply_finding(self, now_ns: int, entry: ResourceState, finding: MonitorFinding | None) -> None:
         is_new = finding is not entry.finding
@@ -1037,7 +1040,7 @@ class GroupLifecycle:
         """Start a route once more, because the program that removed its address may still be changing the routes."""
         entry.finding = None
         if now_ns - entry.since_ns < RESTORE_RETRY_NS:
-            entry.is_settling = True
+            entry.start_evidence = StartEvidence.SETTLING
             entry.schedule_monitor(now_ns, RESTORE_RETRY_NS)
             return
         entry.needs_restore = True
@@ -1080,16 +1083,17 @@ class GroupLifecycle:
         if event.outcome in (OperationOutcome.LATE, OperationOutcome.NOT_READY):
             self._start_skipped(now_ns, entry, event.outcome)
             return
-        entry.presumed_running = entry.is_dead = False
+        entry.start_evidence = None
+        entry.set_died(False)
         is_left_to_monitor = entry.is_being_restored and entry.resource.is_monitored  # see `_retry_restore`
         if event.outcome is not OperationOutcome.OK and not is_left_to_monitor:
             if not entry.resource.is_notifier:
                 self._fail_start(now_ns, entry)
                 return
-            self._count_failed_notification(entry)
+            self._count_failure("notification-failed", entry)
         entry.set_state(ResourcePhase.STARTED, now_ns)
         entry.record = RecordStage.STARTED
-        entry.is_settling = entry.resource.is_monitored
+        entry.start_evidence = StartEvidence.SETTLING if entry.resource.is_monitored else None
 
     def _start_skipped(self, now_ns: int, entry: ResourceState, outcome: OperationOutcome) -> None:
         """Handle a start that was not run, which is no failure.
@@ -1098,7 +1102,7 @@ class GroupLifecycle:
         a replica became ineligible, after the start was decided.
         """
         entry.record = entry.record_before_start
-        if entry.presumed_running:
+        if entry.start_evidence is StartEvidence.PRESUMED:
             entry.set_state(ResourcePhase.STARTED, now_ns)
         elif entry.record is None:
             entry.mark_stopped(now_ns)
@@ -1124,13 +1128,13 @@ class GroupLifecycle:
         if self.phase is GroupPhase.PROBING:  # the failure has been cleared meanwhile
             return
         if entry.resource.is_notifier:
-            self._count_failed_notification(entry)
+            self._count_failure("notification-failed", entry)
             self._record_stopped(now_ns, entry)
             return
         entry.failures += 1
         self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
         has_exited = event.outcome is OperationOutcome.FAILED  # as opposed to a timeout
-        entry.is_dead = entry.is_dead and has_exited
+        entry.set_died(entry.stop_evidence is StopEvidence.DIED and has_exited)
         if self.exclusive and not self._may_restart_unstopped(entry) and not entry.lacks_software:
             self._retry_stop(now_ns, entry)
         elif entry.resource.policy.has_status:
@@ -1142,25 +1146,24 @@ class GroupLifecycle:
 
     def _may_restart_unstopped(self, entry: ResourceState) -> bool:
         """True for the recovery of a service that had died. Many init scripts then fail to stop it."""
-        return entry.is_dead and self.phase is GroupPhase.RECOVERING and not entry.is_obsolete
+        return (
+            entry.stop_evidence is StopEvidence.DIED and self.phase is GroupPhase.RECOVERING and not entry.is_obsolete
+        )
 
     def _stop_verified(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         """Decide by the status whether a failed stop is tolerated."""
         outcome = entry.interpret(now_ns, event.outcome)
-        entry.is_dead = entry.is_dead and outcome is OperationOutcome.STOPPED
+        entry.set_died(entry.stop_evidence is StopEvidence.DIED and outcome is OperationOutcome.STOPPED)
         is_tolerated = not self.exclusive and outcome in NOT_RUNNING_OUTCOMES  # as in heartbeat's ResourceManager
+        is_abandoned = outcome is OperationOutcome.NOT_INSTALLED and self._may_abandon(entry)
         if is_tolerated or entry.lacks_software:
             self._record_stopped(now_ns, entry)
-        elif outcome is OperationOutcome.NOT_INSTALLED and self._may_abandon(entry):
+        elif is_abandoned or (not self.exclusive and not entry.has_run):
+            # A broken agent must not keep the group from the other nodes.
             self.failed = True
             self._record_stopped(now_ns, entry)
             if self.phase is GroupPhase.RECOVERING:
-                self.begin_stop(now_ns, AfterStop.RELEASE, SCRIPT_MISSING)
-        elif not self.exclusive and not entry.has_run:  # a broken agent must not keep the group from the other nodes
-            self.failed = True
-            self._record_stopped(now_ns, entry)
-            if self.phase is GroupPhase.RECOVERING:
-                self.begin_stop(now_ns, AfterStop.RELEASE, "probe-failed")
+                self.begin_stop(now_ns, AfterStop.RELEASE, SCRIPT_MISSING if is_abandoned else "probe-failed")
         elif self._may_restart_unstopped(entry):
             entry.set_state(ResourcePhase.STOPPED, now_ns)
             entry.record = RecordStage.STARTING  # a release still needs a stop, but no stop is unfinished
@@ -1176,15 +1179,15 @@ class GroupLifecycle:
     def _record_stopped(self, now_ns: int, entry: ResourceState) -> None:
         """Record a successful stop. If the group was blocked by that resource, its stop continues."""
         entry.mark_stopped(now_ns)
-        entry.is_stop_unverified = True
+        entry.stop_evidence = StopEvidence.UNVERIFIED
         if self.phase is GroupPhase.BLOCKED and entry.stop_failures:
             self.enter_phase(GroupPhase.STOPPING, now_ns)
         entry.stop_failures = entry.retry_ns = 0
 
-    def _count_failed_notification(self, entry: ResourceState) -> None:
-        """Log the failure of a notifier, such as MailTo. An undelivered message must not affect the service."""
+    def _count_failure(self, code: str, entry: ResourceState) -> None:
+        """Count and log a failure that begins no outage: that of a probe, or of a notifier such as MailTo."""
         entry.failures += 1
-        self._warn("notification-failed", entry)
+        self._warn(code, entry)
 
     def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
         """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded.

@@ -61,11 +61,40 @@ class MonitorFinding(StrEnum):
     STRAY = "stray-copy"  # it should be stopped here, and is running
 
 
+class StartEvidence(StrEnum):
+    """Incomplete evidence that a resource runs: either its start action or its status has yet to confirm that."""
+
+    # A probe said "running" in a way that a script without a status would too, or an earlier daemon was starting it.
+    PRESUMED = "presumed"
+    SETTLING = "settling"  # its start has succeeded, and its status has not shown that yet
+
+
+class StopEvidence(StrEnum):
+    """Incomplete evidence that a resource has stopped: either its stop action or its status has yet to confirm that."""
+
+    DIED = "died"  # the status said "stopped" before any attempt to stop it, and no attempt has timed out
+    UNVERIFIED = "unverified"  # the status has not said "stopped" since the last stop
+
+
+class Deferral(StrEnum):
+    """The progress of a resource that must not start yet, because it is new or follows a new resource."""
+
+    UNPROBED = "unprobed"  # it counts as stopped only because this group has not started it
+    WAITING = "waiting"  # it needs only the permission to start
+
+
 class ResourceState(Struct):
-    """One resource on this node, with its pending operation and its failure history. Timestamps are 0 when not set."""
+    """One resource on this node, with its pending operation and its failure history. Timestamps are 0 when not set.
+
+    Conditions that exclude each other share a field, which is None if none of them applies. Start and stop evidence
+    can coexist: the status of a service that is settling may say "stopped".
+    """
 
     resource: Resource
     state: ResourcePhase = ResourcePhase.UNKNOWN
+    start_evidence: StartEvidence | None = None
+    stop_evidence: StopEvidence | None = None
+    deferral: Deferral | None = None
     record: RecordStage | None = None
     record_before_start: RecordStage | None = None  # restored if the start is not run after all
     op: int = 0  # ID of the operation in progress, 0 if there is none
@@ -74,16 +103,9 @@ class ResourceState(Struct):
     failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count toward the restart limit
     has_said_running: bool = False
     has_said_stopped: bool = False
-    # A probe said "running" in a way that a script without a status would too, or an earlier daemon was starting it.
-    presumed_running: bool = False
-    is_dead: bool = False  # the status said "stopped" before any attempt to stop it, and no attempt has timed out
-    is_stop_unverified: bool = False  # the status has not said "stopped" since the last stop
     is_stop_confirmed: bool = False  # an operator has confirmed that it is stopped, and the probe is pending
     is_used_by_other_group: bool = False  # another group that is active on this node contains the same service
-    is_settling: bool = False  # its start has succeeded, and its status has not shown that yet
     is_obsolete: bool = False  # a change of the configuration requires its stop
-    is_deferred: bool = False  # it is new, or follows a new resource, and must not start yet
-    is_unprobed: bool = False  # it is deferred, and counts as stopped only because this group has not started it
     # The OCF agent reported "not installed" before any start, and has returned only hard errors since.
     lacks_software: bool = False
     finding: MonitorFinding | None = None
@@ -98,7 +120,7 @@ class ResourceState(Struct):
     since_ns: int = 0  # when `state` last changed
     long_start_since_ns: int = 0  # when a long start began that is still running, or awaits its first passed check
     check_passing: bool | None = None  # the result of its health check since it started; None if there is none
-    check_output: str = ""
+    check_output: str = ""  # the output that came with that result
     needs_restore: bool = False  # it is a route, and an address before it has been removed since its start began
     restore_until_ns: int = 0  # until then, a failed monitor of that route only repeats its start
 
@@ -108,38 +130,48 @@ class ResourceState(Struct):
         self.state = state
         self.since_ns = now_ns
         self.check_passing = None
-        self.check_output = ""
         self.finding = None
-        self.is_settling = self.has_timed_out = self.is_stop_confirmed = self.needs_restore = False
+        self.end_settling()
+        self.has_timed_out = self.is_stop_confirmed = self.needs_restore = False
         self.next_monitor_ns = self.agent_missing_since_ns = 0
         if state not in (ResourcePhase.STARTING, ResourcePhase.STARTED):
             self.long_start_since_ns = 0
+
+    def end_settling(self) -> None:
+        if self.start_evidence is StartEvidence.SETTLING:
+            self.start_evidence = None
+
+    def set_died(self, has_died: bool) -> None:
+        """Note or withdraw the evidence that the service has died. A withdrawal does not verify an earlier stop."""
+        if has_died:
+            self.stop_evidence = StopEvidence.DIED
+        elif self.stop_evidence is StopEvidence.DIED:
+            self.stop_evidence = None
 
     def redefine(self, resource: Resource, now_ns: int) -> None:
         """Apply a new name, policy, check or secret file."""
         previous, self.resource = self.resource, resource
         if (previous.name, previous.check) != (resource.name, resource.check):
             self.check_passing = None
-            self.check_output = ""
         if previous.policy == resource.policy or self.state is not ResourcePhase.STARTED:
             return
         self.schedule_monitor(now_ns, 0)
         if not resource.is_monitored:
             self.finding = None
-            self.is_settling = False
+            self.end_settling()
             if self.operation is Operation.MONITOR:
                 self.op = 0
 
     def postpone_probe(self, now_ns: int) -> None:
         self.mark_stopped(now_ns)
         self.op = self.retry_ns = 0
-        self.is_deferred = self.is_unprobed = True
+        self.deferral = Deferral.UNPROBED
 
     def mark_stopped(self, now_ns: int) -> None:
         """Enter STOPPED and erase the record."""
         self.set_state(ResourcePhase.STOPPED, now_ns)
-        self.record = None
-        self.presumed_running = self.is_dead = False
+        self.record = self.start_evidence = None
+        self.set_died(False)
 
     def mark_failed(self, now_ns: int) -> None:
         """Enter FAILED, with a record, so that a later daemon demands a successful stop too."""
@@ -155,7 +187,7 @@ class ResourceState(Struct):
     def resume_long_start(self, now_ns: int) -> None:
         """Take over the start that an earlier daemon left running. A probe would take it for a failure."""
         self.set_state(ResourcePhase.STARTED, now_ns)
-        self.presumed_running = True
+        self.start_evidence = StartEvidence.PRESUMED
 
     def is_interruptible(self, now_ns: int) -> bool:
         """True if a stop need not wait for the start operation in progress."""
@@ -170,7 +202,7 @@ class ResourceState(Struct):
     @property
     def is_start_unconfirmed(self) -> bool:
         """True if the status or the health check has yet to show that the start has succeeded."""
-        return self.is_settling or self.long_start_since_ns > 0
+        return self.start_evidence is StartEvidence.SETTLING or self.long_start_since_ns > 0
 
     @property
     def is_being_restored(self) -> bool:
@@ -181,7 +213,11 @@ class ResourceState(Struct):
     @property
     def is_started(self) -> bool:
         """True if the resource runs, so that its start action is not needed."""
-        return self.state is ResourcePhase.STARTED and not self.presumed_running and not self.needs_restore
+        return (
+            self.state is ResourcePhase.STARTED
+            and self.start_evidence is not StartEvidence.PRESUMED
+            and not self.needs_restore
+        )
 
     @property
     def is_busy(self) -> bool:
@@ -197,7 +233,7 @@ class ResourceState(Struct):
     def has_run(self) -> bool:
         """True if the resource was started or seen running on this node, and has not been stopped since."""
         if self.record is RecordStage.FOUND:
-            return not self.presumed_running
+            return self.start_evidence is not StartEvidence.PRESUMED
         return self.record not in (None, RecordStage.SUSPECTED)
 
     @property
@@ -205,7 +241,7 @@ class ResourceState(Struct):
         """True if the resource is stopped, or awaits a stop only because its probe has failed."""
         if self.state is ResourcePhase.FAILED:
             return self.record is RecordStage.SUSPECTED
-        return self.state is ResourcePhase.STOPPED and not self.is_unprobed
+        return self.state is ResourcePhase.STOPPED and self.deferral is not Deferral.UNPROBED
 
     @property
     def is_shared(self) -> bool:
@@ -221,7 +257,7 @@ class ResourceState(Struct):
 
     def is_monitor_overdue(self, now_ns: int) -> bool:
         """True if the started resource is monitored, and its last monitor had no result or is too long ago."""
-        if not self.resource.is_monitored or self.is_settling:
+        if not self.resource.is_monitored or self.start_evidence is StartEvidence.SETTLING:
             return False
         if self.finding is not None:
             return self.finding is MonitorFinding.UNKNOWN
@@ -235,12 +271,6 @@ class ResourceState(Struct):
         )
         since_ns = self.agent_missing_since_ns
         return is_unknown and since_ns > 0 and now_ns - since_ns >= AGENT_UPDATE_NS
-
-    def _track_missing_agent(self, now_ns: int, outcome: OperationOutcome) -> None:
-        if outcome is not OperationOutcome.NOT_INSTALLED:
-            self.agent_missing_since_ns = 0
-        elif not self.agent_missing_since_ns:
-            self.agent_missing_since_ns = now_ns
 
     def schedule_monitor(self, now_ns: int, delay_ns: int) -> None:
         """Schedule the next monitor, unless the resource is not monitored."""
@@ -268,14 +298,19 @@ class ResourceState(Struct):
             return OperationOutcome.RUNNING if self.has_said_stopped else outcome
         if outcome in (OperationOutcome.STOPPED, OperationOutcome.STOPPED_UNVERIFIED):
             self.has_said_stopped = True
-            self.is_stop_unverified = False
+            if self.stop_evidence is StopEvidence.UNVERIFIED:
+                self.stop_evidence = None
             return OperationOutcome.STOPPED if self.has_said_running else outcome
         if outcome is OperationOutcome.UNCLEAR and self.has_said_running:
             return OperationOutcome.FAILED
         return outcome
 
-    def _excuse_result(self, outcome: OperationOutcome) -> bool:
-        """Return True if a status result causes no recovery: a first timeout, which is noted, or an outside fault."""
+    def _excuse_result(self, now_ns: int, outcome: OperationOutcome) -> bool:
+        """Note a timeout or a missing agent. Return True if no recovery is due: a first timeout or an outside fault."""
+        if outcome is not OperationOutcome.NOT_INSTALLED:
+            self.agent_missing_since_ns = 0
+        elif not self.agent_missing_since_ns:
+            self.agent_missing_since_ns = now_ns
         self.has_timed_out = outcome is OperationOutcome.UNKNOWN and not self.has_timed_out
         return self.has_timed_out or outcome in UNRECOVERABLE_OUTCOMES
 
@@ -285,32 +320,31 @@ class ResourceState(Struct):
         In maintenance (`frozen`), the administrator starts and stops the resource, so the probe also erases the record.
         A probe that hangs then remains UNKNOWN, because no stop may settle the question.
         """
-        resource = self.resource
         self.needs_restore = False
-        self._track_missing_agent(now_ns, outcome)
         if self.is_obsolete and self.is_stop_confirmed and outcome is not OperationOutcome.RUNNING:
             self.mark_stopped(now_ns)  # its old parameters may be the reason why every operation fails
             return
-        is_inconclusive = self._excuse_result(outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
-        if is_inconclusive and not resource.is_notifier:
+        is_inconclusive = self._excuse_result(now_ns, outcome) or (frozen and outcome is OperationOutcome.UNKNOWN)
+        if is_inconclusive and not self.resource.is_notifier:
             self.state = ResourcePhase.UNKNOWN
             return
         was_started = self.record is RecordStage.STARTED
         if outcome in RUNNING_OUTCOMES:
             self.set_state(ResourcePhase.STARTED, now_ns)
-            self.presumed_running = outcome is OperationOutcome.RUNNING_UNVERIFIED and (frozen or not was_started)
+            is_presumed = outcome is OperationOutcome.RUNNING_UNVERIFIED and (frozen or not was_started)
+            self.start_evidence = StartEvidence.PRESUMED if is_presumed else None
             if self.record in (None, RecordStage.SUSPECTED):
                 self.record = RecordStage.FOUND
         elif self._is_shown_stopped(outcome, frozen=frozen):
             self.mark_stopped(now_ns)
-        elif resource.address is not None:
+        elif self.resource.address is not None:
             self.state = ResourcePhase.UNKNOWN
         elif was_started:
             self._resume_monitoring(now_ns, outcome)
         else:
             self.mark_failed(now_ns)
         is_stop_untried = self.record in (RecordStage.STARTING, RecordStage.STARTED)
-        self.is_dead = outcome is OperationOutcome.STOPPED and is_stop_untried
+        self.set_died(outcome is OperationOutcome.STOPPED and is_stop_untried)
 
     def _is_shown_stopped(self, outcome: OperationOutcome, *, frozen: bool) -> bool:
         """True if a probe that has not said "running" makes a stop unnecessary."""
@@ -323,9 +357,9 @@ class ResourceState(Struct):
     def _resume_monitoring(self, now_ns: int, outcome: OperationOutcome) -> None:
         """Judge a started resource whose probe has not said "running" as its next monitor would have."""
         resource = self.resource
-        if self.is_settling and resource.is_monitored:
+        if self.start_evidence is StartEvidence.SETTLING and resource.is_monitored:
             self.set_state(ResourcePhase.STARTED, now_ns)
-            self.is_settling = True
+            self.start_evidence = StartEvidence.SETTLING
         elif outcome in UNUSABLE_OUTCOMES or resource.is_notifier:
             self.set_state(ResourcePhase.STARTED, now_ns)
             self.finding = MonitorFinding.UNUSABLE if resource.is_monitored else None
@@ -338,11 +372,10 @@ class ResourceState(Struct):
     def evaluate_monitor(self, now_ns: int, outcome: OperationOutcome) -> MonitorFinding | None:
         """Return what a monitor of a started resource shows, or None if all is well, and schedule the next one."""
         policy = self.resource.policy
-        was_settling = self.is_settling
-        is_inconclusive = self._excuse_result(outcome)
-        self.is_settling = False
-        self.is_dead = outcome is OperationOutcome.STOPPED
-        self._track_missing_agent(now_ns, outcome)
+        was_settling = self.start_evidence is StartEvidence.SETTLING
+        is_inconclusive = self._excuse_result(now_ns, outcome)
+        self.end_settling()
+        self.set_died(outcome is OperationOutcome.STOPPED)
         self.schedule_monitor(now_ns, policy.monitor_ns)
         if outcome in RUNNING_OUTCOMES:
             if was_settling:
@@ -353,7 +386,7 @@ class ResourceState(Struct):
         was_settling &= not self.resource.is_route  # a route exists at once, so another program has changed it
         age_ns = now_ns - self.since_ns
         if was_settling and age_ns < policy.settle_ns:
-            self.is_settling = True
+            self.start_evidence = StartEvidence.SETTLING
             self.schedule_monitor(now_ns, min(max(age_ns, MIN_SETTLE_POLL_NS), EARLY_MONITOR_NS))
             return None
         if is_inconclusive:
@@ -371,7 +404,7 @@ class ResourceState(Struct):
         self.schedule_monitor(now_ns, STANDBY_PROBE_NS)
         if outcome in NOT_RUNNING_OUTCOMES or self.is_shared:
             return None
-        if outcome is OperationOutcome.RUNNING and not self.is_stop_unverified:
+        if outcome is OperationOutcome.RUNNING and self.stop_evidence is not StopEvidence.UNVERIFIED:
             return MonitorFinding.STRAY
         self.schedule_monitor(now_ns, min(STANDBY_PROBE_NS, self.resource.policy.monitor_ns))  # to end the warning soon
         return MonitorFinding.NOT_STOPPED
@@ -382,7 +415,7 @@ class ResourceState(Struct):
         A status that has been unclear ever since a successful stop is no reason for another one.
         """
         self.next_monitor_ns = 0
-        has_become_unclear = outcome is OperationOutcome.UNCLEAR and not self.is_stop_unverified
+        has_become_unclear = outcome is OperationOutcome.UNCLEAR and self.stop_evidence is not StopEvidence.UNVERIFIED
         if outcome is OperationOutcome.RUNNING:
             self.set_state(ResourcePhase.FAILED, now_ns)
             self.record = RecordStage.FOUND

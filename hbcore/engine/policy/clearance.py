@@ -255,7 +255,7 @@ def list_obstacles(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the nodes that keep this one from starting new resources that need exclusion."""
     if group.awaits_all_servers:
         return list_awaited_nodes(state, group, now_ns)
-    if not any(entry.is_deferred and entry.resource.is_service for entry in group.lifecycle.resources):
+    if not any(entry.deferral and entry.resource.is_service for entry in group.lifecycle.resources):
         return []
     # As for any start. In two-node mode, the ownership accounts for a silent peer.
     live_peers = state.live_peers(now_ns)

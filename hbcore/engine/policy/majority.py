@@ -426,7 +426,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
-        group.lifecycle.set_lease_expiry(0)
+        group.lifecycle.expired_ns = 0
         group.decision = "majority"
         return
     if group.exclusive and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped

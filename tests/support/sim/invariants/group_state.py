@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.groups.resource_state import Operation, ResourcePhase, ResourceState
+from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
 from hbcore.engine.state import EngineState
 
 _ANY = frozenset(ResourcePhase)
@@ -118,20 +118,19 @@ def _check_resource(entry: ResourceState) -> str:
 
 
 def _check_flags(group: Group, entry: ResourceState) -> str:
-    if entry.is_unprobed and not entry.is_deferred:
-        return "may start without a probe"
-    if entry.is_unprobed and entry.state is not ResourcePhase.STOPPED:
+    if entry.deferral is Deferral.UNPROBED and entry.state is not ResourcePhase.STOPPED:
         return "unprobed"
     if entry.is_obsolete and group.is_current and not group.is_removed:
         return "obsolete without a change"
-    if entry.presumed_running and entry.record is None:
+    if entry.start_evidence is StartEvidence.PRESUMED and entry.record is None:
         return "presumed to run without a record"
-    if (entry.is_settling or entry.long_start_since_ns or entry.needs_restore) and entry.state not in _MAY_BE_UP:
+    is_settling = entry.start_evidence is StartEvidence.SETTLING
+    if (is_settling or entry.long_start_since_ns or entry.needs_restore) and entry.state not in _MAY_BE_UP:
         return "has an unfinished start"
     return ""
 
 
 def _is_unwatched(entry: ResourceState) -> bool:
-    if entry.next_monitor_ns or entry.op or entry.is_deferred:
+    if entry.next_monitor_ns or entry.op or entry.deferral:
         return False
     return entry.state is ResourcePhase.STARTED and entry.resource.is_monitored
