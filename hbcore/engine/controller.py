@@ -81,42 +81,30 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
+    """Bring the group's state up to date, let the policy decide who owns it, and act on that verdict."""
     policy = select_policy(state)
     group.ownership.verified = False
-    if group.is_reconciling:
-        reconcile.advance(state, group, policy, now_ns)
-    if group.sharing_groups:
-        _mark_shared_services(state, group)
+
+    # Observe the configuration, the local resources and the peers. Nothing is decided for a frozen or unprobed group.
+    _follow_configuration(state, group, policy, now_ns)
     if maintenance.update(state, group, policy, now_ns):
         return
     delayed_takeover.update_reservation(state, group, now_ns)
-    if group.stray_address:
-        _probe_stray_resources(state, group, now_ns)
-    _stop_if_probe_lacks_agent(state, group, now_ns)
+    _advance_probe(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
-        if state.membership.leaving or _is_stray_duplicate(state, group, now_ns):
-            group.lifecycle.abandon_inconclusive_probes(now_ns, leaving=state.membership.leaving)
-        if group.lifecycle.busy or not group.lifecycle.fully_probed:
-            return
-        _finish_probe(state, group, now_ns)
+        return
     policy.observe(state, group, now_ns)
-    group.lifecycle.expire_failure(now_ns, restarts_timeout=influence.must_keep_failure(state, group, now_ns))
-    if group.ownership.declined_start and state.running_node(group.name, now_ns):
-        group.ownership.declined_start = False
-    group.lifecycle.conclude_long_starts(now_ns)
-    _conclude_move(state, group, now_ns)
-    _escalate_failed_stop(state, group, now_ns)
-    _finish_stop(state, group, now_ns)
-    queue_hooks(state, group)  # the group may leave IDLE again below
+    _conclude_transitions(state, group, now_ns)
+
+    # Decide. A shutdown or a removal stops the group, whoever owns it.
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
         return
-    if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
-        if not group.is_owner:  # a claim that ends later would cancel the stop
-            policy.withdraw_claim(state, group, now_ns)
-        reconcile.waive_stops(state, group, now_ns)
-        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
-    match verdict := policy.decide(state, group, now_ns):
+    _stop_if_removed(state, group, now_ns)
+    verdict = policy.decide(state, group, now_ns)
+
+    # Act.
+    match verdict:
         case Keep():
             group.ownership.verified = verdict.verified
             if group.phase is GroupPhase.SUSPENDED:
@@ -130,17 +118,38 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
                 group.log.add(reason, "error", "failure")
                 group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, reason)
         case Yield(node):
-            if group.phase is not GroupPhase.IDLE:
-                group.log.add("yielded", "error", "failure", peer=node)
-                # A stored vote makes a node that has just started yield before it hears the owner.
-                is_against_vote = group.exclusive and group.lifecycle.is_stray and group.election.vote == node
-                if is_against_vote or _is_stray_duplicate(state, group, now_ns):
-                    group.lifecycle.record_stray_copies(now_ns)
-                _stop_unowned(state, group, OwnershipLoss.YIELDED, now_ns)
+            _yield_to(state, group, node, now_ns)
         case Wait():
             _stop_if_unwanted(state, group, now_ns)
         case _:
             assert_never(verdict)
+
+
+def _follow_configuration(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> None:
+    """Continue a pending edit, and mark the services that another group, which has them too, runs on this node."""
+    if group.is_reconciling:
+        reconcile.advance(state, group, policy, now_ns)
+    if not group.sharing_groups:
+        return
+    in_use: set[tuple[str, ...]] = set()
+    for name in group.sharing_groups:
+        other = state.groups[name]
+        recorded = {entry.resource.service_id for entry in other.lifecycle.resources if entry.record}
+        in_use |= recorded & other.configured.services & group.configured.services
+    for entry in group.lifecycle.resources:
+        entry.is_used_by_other_group = entry.resource.service_id in in_use
+
+
+def _conclude_transitions(state: EngineState, group: Group, now_ns: int) -> None:
+    """End the backoff, start, move or stop that has completed or run out of time, so that the policy sees that."""
+    group.lifecycle.expire_failure(now_ns, restarts_timeout=influence.must_keep_failure(state, group, now_ns))
+    if group.ownership.declined_start and state.running_node(group.name, now_ns):
+        group.ownership.declined_start = False
+    group.lifecycle.conclude_long_starts(now_ns)
+    _conclude_move(state, group, now_ns)
+    _escalate_failed_stop(state, group, now_ns)
+    _finish_stop(state, group, now_ns)
+    queue_hooks(state, group)  # the verdict may take the group out of IDLE again
 
 
 def _update_fault(state: EngineState, group: Group, now_ns: int) -> None:
@@ -217,9 +226,8 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
 
 def _can_resume_monitoring(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a group that an earlier daemon has started may be adopted, although it could not start here now."""
-    if not group.lifecycle.fully_running or group.lifecycle.is_stray:
-        return False
-    return not eligibility.find_local_blocker(state, group, now_ns, ignore=ADOPTION_IGNORES)
+    is_adoptable = group.lifecycle.fully_running and not group.lifecycle.is_stray
+    return is_adoptable and not eligibility.find_local_blocker(state, group, now_ns, ignore=ADOPTION_IGNORES)
 
 
 def _is_displaced_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -274,9 +282,8 @@ def _may_await_release(state: EngineState, group: Group, peer: PeerView, now_ns:
     """True if the peer has been heard for a deadtime, and does not confirm that this node owns the group."""
     report = peer.group_report(group.wire_id)
     has_vote = report is not None and report.vote == state.encode_vote(state.node_name)
-    if has_vote and peer.is_in_contact(now_ns):
-        return False
-    return peer.heard_for_ns(now_ns) >= state.lease.deadtime_ns
+    is_confirming = has_vote and peer.is_in_contact(now_ns)
+    return not is_confirming and peer.heard_for_ns(now_ns) >= state.lease.deadtime_ns
 
 
 def _must_wait_for_maintenance(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -318,17 +325,6 @@ def _recover_if_failed(state: EngineState, group: Group, now_ns: int) -> None:
 # -- Probing -----------------------------------------------------------------------------------------------------------
 
 
-def _mark_shared_services(state: EngineState, group: Group) -> None:
-    """Mark the group's services that another group, which is configured with them too, runs on this node."""
-    in_use: set[tuple[str, ...]] = set()
-    for name in group.sharing_groups:
-        other = state.groups[name]
-        recorded = {entry.resource.service_id for entry in other.lifecycle.resources if entry.record}
-        in_use |= recorded & other.configured.services & group.configured.services
-    for entry in group.lifecycle.resources:
-        entry.is_used_by_other_group = entry.resource.service_id in in_use
-
-
 def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node has a stray copy of an exclusive group that the cluster runs on another node."""
     if not group.exclusive or not group.lifecycle.is_stray:
@@ -337,16 +333,25 @@ def _is_stray_duplicate(state: EngineState, group: Group, now_ns: int) -> bool:
     return report is not None and not report.stray
 
 
-def _stop_if_probe_lacks_agent(state: EngineState, group: Group, now_ns: int) -> None:
-    """Give up a group that the cluster has started here, if a lost agent keeps its probe from ever finishing."""
+def _advance_probe(state: EngineState, group: Group, now_ns: int) -> None:
+    """Enter PROBING for a stray address, and leave it once every result is in or must not be awaited any longer."""
     lifecycle = group.lifecycle
-    if group.phase is not GroupPhase.PROBING or lifecycle.busy or not lifecycle.is_managed:
+    if group.stray_address:
+        _probe_stray_resources(state, group, now_ns)
+    if group.phase is not GroupPhase.PROBING:
         return
-    if must_leave_for_agent(state, group, now_ns) and not _must_wait_for_maintenance(state, group, now_ns):
+    # A lost agent would keep the probe of a group that the cluster has started here from ever finishing.
+    lacks_agent = not lifecycle.busy and lifecycle.is_managed and must_leave_for_agent(state, group, now_ns)
+    if lacks_agent and not _must_wait_for_maintenance(state, group, now_ns):
         lifecycle.abandon_inconclusive_probes(now_ns, leaving=False)
         lifecycle.finish_probe(now_ns)
         group.log.add("group-stopping", kind="stop", why=SCRIPT_MISSING)
         _stop_unowned(state, group, SCRIPT_MISSING, now_ns)
+        return
+    if state.membership.leaving or _is_stray_duplicate(state, group, now_ns):
+        lifecycle.abandon_inconclusive_probes(now_ns, leaving=state.membership.leaving)
+    if lifecycle.fully_probed and not lifecycle.busy:
+        _finish_probe(state, group, now_ns)
 
 
 def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
@@ -363,19 +368,17 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     names = abbreviate_names([record.name for record in lifecycle.records if record.stage is not RecordStage.SUSPECTED])
     if not names:
         _stop_unowned(state, group, "probe-failed", now_ns)
-        return
-    if seeks_stray_copies:
+    elif seeks_stray_copies:
         lifecycle.record_stray_copies(now_ns)
         _stop_unowned(state, group, "stray-copy", now_ns)
-        return
-    if group.ownership.released:
+    elif group.ownership.released:
         lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
-        return
-    select_policy(state).on_found_running(state, group, now_ns)
-    if lifecycle.expired_ns:
-        on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
     else:
-        group.log.add("group-found", kind="start", resources=names)
+        select_policy(state).on_found_running(state, group, now_ns)
+        if lifecycle.expired_ns:
+            on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
+        else:
+            group.log.add("group-found", kind="start", resources=names)
 
 
 def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
@@ -451,18 +454,16 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
 
 def _has_move_failed(state: EngineState, group: Group, target: str, now_ns: int) -> bool:
     """True if this node is the target and has a fault, or is the owner and finds the target absent or in standby."""
-    if target == state.node_name and _has_fault(group) and group.phase is GroupPhase.IDLE:
-        return True
+    has_failed_here = target == state.node_name and _has_fault(group) and group.phase is GroupPhase.IDLE
     is_absent = target in state.peers and state.peers[target].state(now_ns) in ABSENT_PEER_BLOCKERS
-    return group.is_owner and (is_absent or state.is_standby(target))
+    return has_failed_here or (group.is_owner and (is_absent or state.is_standby(target)))
 
 
 def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a colocated group serves here, and the group that it follows runs here too and is not asked to move."""
     primaries = group.definition.runs_with
-    if not primaries or not group.lifecycle.is_serving:
-        return False
-    return all(
+    is_following = bool(primaries) and group.lifecycle.is_serving
+    return is_following and all(
         state.running_node(name, now_ns) == state.node_name and not state.is_move_pending(state.groups[name])
         for name in primaries
     )
@@ -473,6 +474,25 @@ def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> N
     node = state.pinned_node(group.name)
     if node and node not in state.config.nodes:
         state.overrides.withdraw(pins.PIN_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def _stop_if_removed(state: EngineState, group: Group, now_ns: int) -> None:
+    if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
+        if not group.is_owner:  # a claim that ends later would cancel the stop
+            select_policy(state).withdraw_claim(state, group, now_ns)
+        reconcile.waive_stops(state, group, now_ns)
+        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "group-removed")
+
+
+def _yield_to(state: EngineState, group: Group, node: str, now_ns: int) -> None:
+    """Stop whatever runs here, because `node` has the better claim."""
+    if group.phase is not GroupPhase.IDLE:
+        group.log.add("yielded", "error", "failure", peer=node)
+        # A stored vote makes a node that has just started yield before it hears the owner.
+        is_against_vote = group.exclusive and group.lifecycle.is_stray and group.election.vote == node
+        if is_against_vote or _is_stray_duplicate(state, group, now_ns):
+            group.lifecycle.record_stray_copies(now_ns)
+        _stop_unowned(state, group, OwnershipLoss.YIELDED, now_ns)
 
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
@@ -542,9 +562,8 @@ def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None
     """
     if group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING, GroupPhase.FOUND):
         return
-    if not group.exclusive and not dependents.holds_exclusive_storage(state, group):
-        return
-    if state.node_name in state.config.fenceable_nodes:
+    needs_fencing = group.exclusive or dependents.holds_exclusive_storage(state, group)
+    if needs_fencing and state.node_name in state.config.fenceable_nodes:
         group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)
 
 
@@ -607,9 +626,8 @@ def _has_fault(group: Group) -> bool | None:
     These are the causes of the local blockers. The blockers themselves also depend on whether a peer could do better.
     """
     problem, checks = group.environment.problem, group.checks.health
-    if group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
-        return True
-    if problem and problem != Blocker.HOST_NOT_INSPECTED:
+    has_problem = problem and problem != Blocker.HOST_NOT_INSPECTED
+    if has_problem or group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
         return True
     if any(replica.state.disk not in (DiskState.UP_TO_DATE, DiskState.UNKNOWN) for replica in group.replicas):
         return True
