@@ -285,8 +285,11 @@ class Changeset(Struct, frozen=True):
         if rollout is None:
             self._write_locally(versions)
             return versions[-1].ref
-        self.require_quorum()  # it may have been lost while the operator was reading the draft
-        self.require_admission()
+        # A node may have been lost while the operator was reading the draft.
+        if self._needs_admission:
+            self.require_admission()  # which implies quorum
+        else:
+            self.require_quorum()
         rollout.begin_commit()
         remaining = self._list_committers(rollout)
         first_server = remaining[0]
