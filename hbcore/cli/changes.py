@@ -106,6 +106,8 @@ def _require_confirmation(invocation: Invocation, preview: DraftResult, name: st
             raise ControlError("local-unconfirmed", assumption=assumption.coded)
         if name and not invocation.yes:
             raise ControlError("data-loss-unconfirmed")
+        if not invocation.yes:
+            _raise_refusal(preview.unconfirmed)
         if preview.has_restarts and not invocation.yes:
             raise ControlError("restart-unconfirmed")
         return
@@ -132,7 +134,8 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
             "messages": result.messages,
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
-        shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in ("base", "refusal")}
+        hidden = ("base", "refusal", "unconfirmed")
+        shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in hidden}
         shown |= shown.pop("details", {}) | result.details
         print_json({**outcome, **shown, **({"error": error} if error else {})})
     elif preview.has_errors:

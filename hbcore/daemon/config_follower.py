@@ -21,6 +21,7 @@ from hbcore.api.schema.base import Message
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
+from hbcore.engine.policy import moves
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
@@ -270,6 +271,8 @@ class ConfigFollower:
     def _list_steps(self) -> list[SyncStep]:
         local, *peers = list_node_versions(self._state, clock.now_ns())
         steps = list_steps(local, peers, len(self._state.config.nodes))
+        if self._edited is not None:
+            steps = list(moves.order_steps(self._state, steps, self._edited.draft.groups, clock.now_ns()))
         if (head := self._head) is not None:
             steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet
             for peer in peers:

@@ -42,6 +42,7 @@ from hbcore.engine.policy import (
     interruption,
     maintenance,
     majority,
+    moves,
     two_node,
 )
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
@@ -306,6 +307,8 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
         if group.phase in ACTIVE_PHASES:
             group.log.add("group-stopping", kind="stop", why=placement.code)
             group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
+            if placement.code == Blocker.OMITTED:
+                moves.keep_location(state, group, state.node_name, now_ns)
     elif placement.node != state.node_name:
         _hand_over(state, group, placement.node, placement.code, now_ns)
         return
@@ -499,8 +502,10 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
     """Stop resources that were found running, without waiting for ownership, if this node must not run the group."""
     if group.phase is not GroupPhase.FOUND or group.is_owner or group.is_removed:
         return
-    if not state.is_enabled(group.name):
+    if not state.is_wanted(group.name):
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
+    elif state.is_omitted(group.name):
+        _stop_unowned(state, group, Blocker.OMITTED, now_ns)
     elif group.takeover_delayed and group.exclusive:
         _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
     elif group.lifecycle.failed:  # it prevents a claim, and expires only while the group is stopped

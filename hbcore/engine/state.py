@@ -43,6 +43,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     Proposal,
 )
+from hbcore.model.omission import OMITTED_OVERRIDE, encode_version
 from hbcore.model.timing import (
     NO_TIMERS,
     LeaseTiming,
@@ -616,6 +617,15 @@ class EngineState:
         )
 
     def is_enabled(self, group: str) -> bool:
+        """True if the group is to run now."""
+        return self.is_wanted(group) and not self.is_omitted(group)
+
+    def is_omitted(self, group: str) -> bool:
+        """True if the loaded version is an intermediate one that leaves the group out (docs/decisions/0062)."""
+        value = self.overrides.value(OMITTED_OVERRIDE, group)
+        return bool(value) and value == encode_version(self.config.version)
+
+    def is_wanted(self, group: str) -> bool:
         """True unless an operator has stopped the group, or it has been removed from the configuration."""
         if group in self.groups and self.groups[group].is_removed:
             return False

@@ -36,6 +36,7 @@ class SyncAction(StrEnum):
     ADOPT = "adopt"  # commit a peer's version, whose contents this node has already
     FETCH = "fetch"  # copy a peer's version, and commit it if it descends from this node's
     PROPOSE = "propose"  # commit the edited files, which all nodes have
+    OMIT = "omit"  # commit the present contents again, without the groups between which the edit moves resources
 
 
 class SyncStep(Struct, frozen=True):
@@ -45,6 +46,7 @@ class SyncStep(Struct, frozen=True):
     version: ConfigVersion
     node: str = ""
     parents: tuple[ConfigVersion, ...] = ()
+    omitted: tuple[str, ...] = ()  # the groups of an OMIT
 
     @property
     def is_new_edit(self) -> bool:

@@ -26,6 +26,7 @@ class Override(Struct, frozen=True):
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
         maint     node     "on" while the node is in maintenance
         identity  hash     the identity of a group (see `hbcore.model.group_identity`)
+        omitted   group    the version under which it must not run (see `hbcore.model.omission`)
         outdate   volume   a request to outdate a DRBD replica, or its answer (see `hbcore.engine.policy.replication`)
     """
 

@@ -90,6 +90,9 @@ class Changeset(Struct, frozen=True):
         restore: If the change is an undo, the overrides and locations that it restores.
         undo_record: See `StoredVersion.undo_record`.
         known_predecessors: The `GroupMatch.predecessors` that the command states, and that need no matching.
+        concerned: The groups that an intermediate version must omit first (`hbcore.admin.change.two_versions`).
+        omitted: If this is that intermediate version, those groups.
+        resumed: The groups that `parent` omits, if the change is to be committed for their sake too.
     """
 
     store: VersionStore
@@ -109,11 +112,14 @@ class Changeset(Struct, frozen=True):
     restore: tuple[StateChange, ...] = ()
     undo_record: str = ""
     known_predecessors: Mapping[str, str] | None = None
+    concerned: tuple[str, ...] = ()
+    omitted: tuple[str, ...] = ()
+    resumed: tuple[str, ...] = ()
 
     @property
     def needs_commit(self) -> bool:
         """False if the nodes at most have to load their ha.cf."""
-        return bool(self.changed_files or self.superseded or self.lost_number)
+        return bool(self.changed_files or self.superseded or self.lost_number or self.resumed)
 
     @property
     def changed_files(self) -> list[str]:
@@ -201,10 +207,11 @@ class Changeset(Struct, frozen=True):
             return msgspec.structs.replace(self, validations=validations)
         return msgspec.structs.replace(self, effects=tuple(effects))
 
-    def require_admission(self) -> None:
+    def require_admission(self, *, is_preview: bool = False) -> None:
         """Raise ControlError if this is a structural change of a running cluster that may not be committed now."""
         if self.rollout is not None and self._needs_admission:
-            self.rollout.forecast(self._propose_groups(), wait=True, admit_only=True)
+            proposed = msgspec.structs.replace(self._propose_groups(), is_preview=is_preview)
+            self.rollout.forecast(proposed, wait=True, admit_only=True)
         elif self.is_structural and (daemon := find_daemon(self.store.config_dir)):
             proposed = msgspec.structs.replace(self._propose_groups(), local_only=True, parent=None)
             daemon.forecast(proposed, wait=True, admit_only=True)
@@ -358,6 +365,8 @@ class Changeset(Struct, frozen=True):
             undo_record=self.undo_record,
             overrides=self._derive_overrides(head, author),
         )
+        if self.omitted:
+            version = identities.omit_groups(version, self.omitted)
         return [*versions, version.attach_to(head)]
 
     def require_quorum(self) -> None:
@@ -378,7 +387,7 @@ class Changeset(Struct, frozen=True):
                 if (result.version, result.ha_cf_base) != (earlier.version, earlier.ha_cf_base):
                     raise ControlError("review-changed", name=f"{node}:{self.store.config_dir}")
         self.require_quorum()
-        self.require_admission()
+        self.require_admission(is_preview=True)
 
     def _write_on(self, rollout: Rollout, node: str, versions: list[StoredVersion]) -> None:
         """Commit the change on a node.
@@ -405,7 +414,8 @@ class Changeset(Struct, frozen=True):
     def _write_locally(self, versions: list[StoredVersion]) -> None:
         try:
             shared_secrets.install(self.store.config_dir, self.after, self.rollout.local_node if self.rollout else "")
-            self.store.commit(versions, self.edited or self.before, old_ha_cf=self.before["ha.cf"])
+            replaced = {} if self.omitted else self.edited or self.before  # manual edits await the second version
+            self.store.commit(versions, replaced, old_ha_cf=self.before["ha.cf"])
         except ConcurrentChangeError as name:
             head = self.store.read_committed()
             if head.number > self.parent.number and head.command:
@@ -456,7 +466,7 @@ class Changeset(Struct, frozen=True):
                 disturbed[group.name] = None
             elif group.name in moves and not group.failback_delay_ns:
                 disturbed[group.name] = moves[group.name]
-            elif group.name in running and not has_same_resources(old, group):
+            elif group.name in running and (group.name in self.concerned or not has_same_resources(old, group)):
                 disturbed[group.name] = None
         return disturbed
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, local_change
+from hbcore.admin.change import changeset, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -67,6 +67,9 @@ def plan_file_change(
             policy=policy,
             predecessors=predecessors,
         )
+        prepared = two_versions.add_concerned(prepared)
+        if prepared.concerned or policy is not EditPolicy.REFUSE:
+            prepared = two_versions.add_resumed(prepared)
         return msgspec.structs.replace(prepared, restore=restore)
 
     def complete(plan: ChangePlan) -> ChangePlan:
@@ -78,7 +81,7 @@ def plan_file_change(
         probe = pool.submit(_check_new_addresses, draft, context)
         draft = draft.add_forecast()
         draft = msgspec.structs.replace(draft, undo_record=draft.record_changes())
-        preview = build_preview(draft, context)
+        preview = two_versions.extend_preview(build_preview(draft, context), draft)
     used_addresses = probe.result()
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
     if timing is None:
@@ -209,7 +212,14 @@ def _apply_in_two_steps(
 
 def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallback) -> ApplyResult:
     version = draft.parent
-    if draft.needs_commit:
+    if draft.concerned:
+        first = two_versions.commit_first(draft, context)
+        on_progress(make_message("review-omitting"))
+        try:
+            version = two_versions.commit_second(draft, first, context)
+        except ControlError as error:
+            return ApplyResult(changed=True, refusal=make_message("change-incomplete", reason=error.coded))
+    elif draft.needs_commit:
         version = draft.write(context.command, context.reason, context.user)
     undo_id = str(version.number) if draft.needs_commit and draft.undo_record else ""
     if (rollout := draft.rollout) is None:

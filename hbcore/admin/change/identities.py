@@ -5,6 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
@@ -14,6 +16,7 @@ from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
+from hbcore.model.omission import derive_omissions
 from hbcore.model.override import Override
 from hbcore.model.undo import StateChange
 from hbcore.paths import get_state_dir
@@ -35,7 +38,7 @@ def describe_conflict(match: GroupMatch) -> Message | None:
 
 def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, str]:
     """Return the `GroupMatch.predecessors` of the groups that a rollback to `target` keeps."""
-    current = resolve_identities(parse_draft(head.files).groups, _read_overrides(head).all())
+    current = resolve_identities(parse_draft(head.files).groups, read_overrides(head).all())
     names = {identity: name for name, identity in current.items()}
     earlier = resolve_identities(parse_draft(target.files).groups, target.overrides)
     return {name: names[identity] for name, identity in earlier.items() if identity in names}
@@ -60,7 +63,7 @@ def derive_overrides(
     """
     old = parse_draft(head.files).groups
     new = parse_draft(files).groups
-    overrides = _read_overrides(head)
+    overrides = read_overrides(head)
     # Those that an earlier undo has restored are kept until they are replaced, as no daemon may have loaded them yet.
     replicated = set(overrides.all()) - set(head.overrides)
     bindings = derive_bindings(old, new, predecessors, overrides.all(), head.number)
@@ -78,7 +81,13 @@ def derive_overrides(
     return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
 
 
-def _read_overrides(head: StoredVersion) -> OverrideSet:
+def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:
+    """Return the version as an intermediate one that omits the `groups` (docs/decisions/0062)."""
+    omissions = derive_omissions(version.ref, groups, read_overrides(version).all())
+    return replace(version, overrides=(*version.overrides, *omissions))
+
+
+def read_overrides(head: StoredVersion) -> OverrideSet:
     """Return this node's overrides. A version that was adopted or copied lacks the bindings that heartbeats brought."""
     overrides = OverrideSet(node_state.peek(get_state_dir()).overrides)
     overrides.configure((), head.overrides)

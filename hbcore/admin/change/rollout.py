@@ -65,6 +65,7 @@ ADMISSION_WAITS_S = {
     admission.DEPARTURE_IN_DOUBT: 2.0,
     admission.NO_MAJORITY: 2.0,
     admission.PENDING: 10.0,
+    admission.STOPPING: TRANSITION_TIMEOUT_S,
 }
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")

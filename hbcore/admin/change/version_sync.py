@@ -242,6 +242,8 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     version = head.derive(files, time.time(), step.version.number, step.parents)
     if step.action is SyncAction.ADOPT:
         version = replace(version, replay_after=head.replay_after or head.number)
+    elif step.action is SyncAction.OMIT:
+        version = identities.omit_groups(version, step.omitted)
     elif step.is_new_edit:
         predecessors = identities.match_files(head.files, files).predecessors
         version = replace(version, overrides=identities.derive_overrides(head, files, predecessors))

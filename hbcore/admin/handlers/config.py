@@ -69,6 +69,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
+from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
 from hbcore.model.undo import StateChange
 from hbcore.pacemaker import options, snapshot
@@ -123,6 +124,7 @@ def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory
     intermediate = {
         v.number - 1 for v in history if v.parent_number < v.number - 1 and (v.ha_cf or {}).get("continues")
     }
+    intermediate.update(v.number for v in history if list_omitted(v.ref, v.overrides))
     return ConfigHistory(
         path=str(context.config_dir),
         versions=[

@@ -64,7 +64,7 @@ FAILURE_KINDS = ("failed", "start-failed", "stop-failed")
 START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
 
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
-_REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback")
+_REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback", "omitted")
 _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run", "primary-stops")
 # After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
 _EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES)
@@ -529,7 +529,7 @@ class _Replay:
             return "failure"
         if first.reason not in ("", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES):
             return "failure"
-        if first.kind == "restarting":
+        if first.kind == "restarting" or first.reason == "omitted":
             return "restart"
         if first.kind == "resource-stopping":  # Pacemaker does not record why
             start = next((step for step in steps if step.kind in START_KINDS), None)

@@ -66,7 +66,7 @@ class VersionSummary(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         number: Its number in the cluster.
-        intermediate: This is the first step of a timing change, which the next version completes.
+        intermediate: This is the first step of a timing change or a move, which the next version completes.
     """
 
     number: int

@@ -68,6 +68,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
+        unconfirmed: If the change offers to stop groups, the refusal to show when nobody can accept; otherwise null.
         effects: The stops, moves and starts that the change would cause.
         steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
         settings: The top-level settings whose effective value would change.
@@ -85,6 +86,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     down: list[str] = []
     base: str = ""
     refusal: Message | None = None
+    unconfirmed: Message | None = None
     effects: list[PlannedEffect] = []
     steps: list[Message] = []
     settings: list[SettingChange] = []

@@ -105,7 +105,7 @@ def history(invocation: Invocation) -> int:
                 str(version.number),
                 format_datetime(version.at),
                 version.by or "-",
-                format_message("version-intermediate", command=version.command)
+                format_message("version-intermediate", command=version.command or external)
                 if version.intermediate
                 else version.command or external,
                 version.reason,

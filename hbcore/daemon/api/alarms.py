@@ -254,6 +254,8 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     stop = state.overrides.get("run", name)
     if stop is not None and stop.value and stop.reason == SUSPENSION_REASON and not group.is_removed:
         alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
+    if state.is_omitted(name):
+        alarm("alarm-change-incomplete", name, group=display_name)
     if state.maintenance_of(name) is not None:
         code, args = describe_maintenance(state, group, now_ns)
         alarm(code, name, **args)

@@ -338,7 +338,7 @@ def _build_group(
         exclusive_reason=make_message(definition.exclusive_reason, source=definition.exclusive_source),
         epoch=group.ownership.epoch,
         since=since,
-        target_state="started" if state.is_enabled(group.name) else "stopped",
+        target_state="started" if state.is_wanted(group.name) else "stopped",
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
         failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,

@@ -16,6 +16,7 @@ class Blocker(StrEnum):
     DUPLICATE_NAME = "duplicate-name"  # another host uses this node's name
     LEAVING = "leaving"  # hbcored is shutting down
     STOPPED = "stopped-by-operator"
+    OMITTED = "omitted"
     MAINTENANCE = "maintenance"  # the group is in maintenance (hbcore.engine.policy.maintenance)
     NODE_MAINTENANCE = "node-maintenance"
     STANDBY_HERE = "standby-here"

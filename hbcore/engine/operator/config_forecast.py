@@ -22,15 +22,16 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import admission, eligibility
+from hbcore.engine.policy import admission, eligibility, moves
 from hbcore.engine.policy.constraints import ConstraintIndex
-from hbcore.engine.policy.target_placement import list_wanted_nodes, place_groups
+from hbcore.engine.policy.target_placement import Assumptions, list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.omission import OMITTED_OVERRIDE
 from hbcore.model.override import Override
 from hbcore.model.undo import StateChange
 
@@ -54,6 +55,7 @@ class ProposedGroups(Struct, frozen=True):
         parent: The committed version that a structural change replaces, and that the engine must have loaded.
         superseded: See `admission.find_refusal`.
         local_only: See `admission.find_refusal`.
+        is_preview: See `admission.find_refusal`.
     """
 
     groups: tuple[GroupDef, ...]
@@ -64,6 +66,7 @@ class ProposedGroups(Struct, frozen=True):
     parent: ConfigVersion | None = None
     superseded: tuple[ConfigVersion, ...] = ()
     local_only: bool = False
+    is_preview: bool = False
 
     def fits(self, state: EngineState) -> bool:
         """True if the definitions refer only to each other and to the current nodes, as the forecasts require."""
@@ -76,7 +79,12 @@ def require_admission(state: EngineState, proposed: ProposedGroups, now_ns: int)
     if proposed.parent is not None and proposed.parent.number > state.config.version.number:
         raise CommandRefusedError(admission.PENDING, node=state.node_name)
     refusal = admission.find_refusal(
-        state, proposed.groups, now_ns, superseded=proposed.superseded, local_only=proposed.local_only
+        state,
+        proposed.groups,
+        now_ns,
+        superseded=proposed.superseded,
+        local_only=proposed.local_only,
+        is_preview=proposed.is_preview,
     )
     if refusal is not None:
         raise CommandRefusedError(refusal.code, **refusal.args)
@@ -90,14 +98,19 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             Or it is an undo, and what it restores has changed since, or a group cannot return to its node.
     """
     planner.require_unchanged(state, proposed.restore, now_ns)
-    require_admission(state, proposed, now_ns)
+    require_admission(state, replace(proposed, is_preview=True), now_ns)
     future = _assume_loaded(state, proposed, now_ns)
     _require_return_nodes(state, future, proposed.restore, now_ns)
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     before = place_groups(state, now_ns)
     successors = {old: new for new, old in proposed.predecessors.items()}  # groups may exchange their addresses
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
-    for name, target in place_groups(future, now_ns).items():
+    concerned = moves.list_concerned(state, proposed.groups)
+    for name, successor in successors.items():
+        if name != successor and name in concerned and current[name]:
+            moves.keep_location(future, future.groups[successor], current[name], now_ns)
+    assumed = Assumptions(started=frozenset(filter(state.is_omitted, current)))
+    for name, target in place_groups(future, now_ns, assumed).items():
         group, source = future.groups[name], current.get(name, "")
         was_enabled = name in current and (source or state.is_enabled(name))
         if future.is_enabled(name) and not was_enabled:
@@ -114,10 +127,12 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
+        if name in concerned and source and target == source:
+            steps.append(PlanStep("move", name, source, source))
         if future.is_enabled(name):
             steps += _forecast_resources(state, group.definition, proposed, current, target)
     for name in current:
-        if _interrupts_services(state.groups[name], future):
+        if name in concerned or _interrupts_services(state.groups[name], future):
             planned = {step.subject for step in steps if not step.group}
             restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
             steps += [step for step in restarts if step.subject not in planned and _stays_ordered(future, step, name)]
@@ -215,6 +230,8 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
     groups = {definition.name: _assume_definition(state, definition, now_ns) for definition in proposed.groups}
     overrides = state.overrides.copy()
     overrides.configure(proposed.groups, proposed.overrides)
+    for name in filter(state.is_omitted, state.groups):
+        overrides.amend(OMITTED_OVERRIDE, name, "")
     stored = {(item.kind, item.subject) for item in overrides.all()}
     if any((item.kind, item.subject) not in stored for item in proposed.overrides):
         raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))

@@ -715,6 +715,8 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
     group = _require_group(state, command)
+    if state.is_omitted(group.name):
+        raise CommandRefusedError("alarm-change-incomplete", group=group.name)
     location = locate_group(state, group, now_ns)
     if group.takeover_delayed:
         return _plan_manual_takeover(state, command, group, now_ns)
@@ -813,7 +815,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
 def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan stopping a group. If its holder is unreachable, the stop takes effect once communication resumes."""
     group = _require_group(state, command)
-    if not state.is_enabled(group.name):
+    if not state.is_wanted(group.name):
         stop = state.overrides.get("run", group.name)
         if stop is None or stop.reason != SUSPENSION_REASON:
             raise CommandRefusedError("already-stopped", group=group.name)

@@ -56,7 +56,7 @@ def read_settings(state: EngineState, locations: Mapping[str, str]) -> dict[Sett
                 value = FIXED_VALUES.get(kind, override.value)
                 settings[kind, subject] = Setting(value, override.expires_s, override.reason)
     for name in groups:
-        if not state.is_enabled(name):
+        if not state.is_wanted(name):
             settings[SettingKind.LOCATION, name] = Setting()
         elif locations[name]:
             settings[SettingKind.LOCATION, name] = Setting(locations[name], held=state.groups[name].failback.manual)

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from hbcore.engine.membership import off
+from hbcore.engine.policy import dependents, moves
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
@@ -23,6 +24,7 @@ NODE_UNREACHABLE = "change-node-unreachable"
 DEPARTURE_IN_DOUBT = "change-departure-in-doubt"
 NO_MAJORITY = "change-no-quorum"
 PENDING = "change-awaits-earlier"
+STOPPING = "change-awaits-stop"
 
 
 class Refusal(Struct, frozen=True):
@@ -47,6 +49,7 @@ def find_refusal(
     *,
     superseded: Collection[ConfigVersion] = (),
     local_only: bool = False,
+    is_preview: bool = False,
 ) -> Refusal | None:
     """Return why `groups` may not replace the loaded definitions now, or None if they may.
 
@@ -57,7 +60,8 @@ def find_refusal(
         superseded: The diverged versions that the change replaces too. A peer may have applied one of them instead.
             Their groups are unknown here, so the change counts as structural.
         local_only: Judge only this node, because each of the others either judges the same files itself, or is
-            stopped according to the operator.
+            stopped according to the operator. `moves.order_steps` orders the moves in such files.
+        is_preview: The groups that a move concerns have yet to be omitted, so they need only be able to stop.
     """
     if name := find_frozen_change(state, groups, state.config.voters, now_ns):
         return Refusal("group-in-maintenance", {"group": name})
@@ -72,6 +76,25 @@ def find_refusal(
         return Refusal(PENDING, {"node": state.node_name})
     if leftovers:
         return _describe_leftovers(state, leftovers)
+    if refusal := _check_stoppable(state, groups, now_ns):
+        return refusal
+    if is_preview or local_only:
+        return None
+    for name in moves.list_unstopped(state, groups, now_ns):
+        return Refusal(STOPPING if state.is_omitted(name) else "change-not-omitted", {"group": name})
+    return None
+
+
+def _check_stoppable(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> Refusal | None:
+    """Refuse a move if only an operator could complete the stop of a group concerned."""
+    for name in moves.list_concerned(state, groups):
+        group = state.groups[name]
+        for node, run_state in moves.read_run_states(state, group, now_ns).items():
+            if run_state is GroupRunState.BLOCKED:
+                return Refusal("change-group-blocked", {"group": name, "node": node})
+        for dependent in dependents.list_dependents(state, group):
+            if state.maintenance_of(dependent.name):
+                return Refusal("group-in-maintenance", {"group": dependent.name})
     return None
 
 

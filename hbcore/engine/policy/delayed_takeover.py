@@ -37,7 +37,9 @@ def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
     """Keep the group's reservation current, and set `group.takeover_delayed` if this node has to wait."""
     owner = find_awaited_owner(state, group, now_ns)
     # In a pair, an owner that was cut off releases the group. That makes its peer the owner, but approves no start.
-    if group.is_owner and not (owner and group.phase is GroupPhase.IDLE):
+    # Nor does the ownership of a first resource that an edit has given to another group.
+    is_idle = group.phase is GroupPhase.IDLE or (group.phase is GroupPhase.PROBING and not group.lifecycle.has_instance)
+    if group.is_owner and not (owner and is_idle):
         group.takeover_delayed = False
         _update_as_owner(state, group, now_ns)
         return
@@ -75,10 +77,10 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
-    """Reserve a group with manual failover that this node owned until a crash, an isolation or a maintenance."""
+    """Reserve a group with manual failover that this node owned until a crash, isolation, maintenance or edit."""
     if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
         return
-    if _get_reservation(state, group) or not state.is_enabled(group.name):
+    if _get_reservation(state, group) or not state.is_wanted(group.name):
         return
     ended = state.overrides.get(RESERVED_OVERRIDE, group.name)
     version = ended.version + 1 if ended else 1  # the lowest, so that a takeover approved meanwhile outranks it
@@ -98,6 +100,8 @@ def end_reservation(state: EngineState, group: Group, reason: str, now_ns: int) 
     """
     if reason in _CUT_OFF_LOSSES and not state.uses_majority:
         reserve_as_last_owner(state, group, now_ns)
+    if state.is_omitted(group.name) and state.is_wanted(group.name):
+        return
     is_requested = reason == "pinned" or state.is_standby(state.node_name)
     if reason in tuple(OwnershipLoss) or (awaits_recovery(state, group) and not is_requested):
         return
@@ -117,6 +121,9 @@ def _update_as_owner(state: EngineState, group: Group, now_ns: int) -> None:
 
     Only the owner removes one. Another node may merely lack the version that has made the failover manual.
     """
+    if state.is_omitted(group.name):  # the ownership would not pass to a new first resource
+        reserve_as_last_owner(state, group, now_ns)
+        return
     is_recovering = awaits_recovery(state, group)
     if is_recovering and not group.lifecycle.is_serving:
         return

@@ -183,8 +183,10 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.DUPLICATE_NAME
     if state.membership.leaving:
         yield Blocker.LEAVING
-    if not state.is_enabled(group.name):
+    if not state.is_wanted(group.name):
         yield Blocker.STOPPED
+    if state.is_omitted(group.name):
+        yield Blocker.OMITTED
     if state.is_standby(state.node_name) and not replication.has_only_current_copy(group):
         yield Blocker.STANDBY_HERE
     code = replication.find_local_blocker(state, group, now_ns)

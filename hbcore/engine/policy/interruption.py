@@ -45,7 +45,7 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
     run_states = {group.lifecycle.run_state, *(report.state for report in reports)}
     if not run_states.isdisjoint(ACTIVE_STATES):
         group.last_active_ns = now_ns
-    is_wanted = state.is_enabled(group.name) and state.maintenance_of(group.name) is None
+    is_wanted = state.is_wanted(group.name) and state.maintenance_of(group.name) is None
     if GroupRunState.STARTED in run_states or not is_wanted:
         group.in_outage = False
         return
@@ -65,6 +65,8 @@ def classify(state: EngineState, group: Group, now_ns: int) -> Literal["", "plan
         return "unplanned"
     if not group.last_active_ns or now_ns - group.last_active_ns >= HANDOVER_GAP_NS:
         return ""
+    if state.is_omitted(group.name):
+        return "planned"
     nodes = group.definition.prefer
     if all(eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS) for node in nodes):
         return ""

@@ -349,7 +349,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     # end of the rollout.
     if (
         not election.unclaimed_since_ns
-        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.AFTER)
+        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER)
         or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group))
     ):
         election.unclaimed_since_ns = now_ns

@@ -48,7 +48,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     )
     if not local_blocker and must_leave_for_agent(state, group, now_ns):
         local_blocker = SCRIPT_MISSING
-    if local_blocker == Blocker.STOPPED:
+    if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):
         return Placement(None, local_blocker)
     if local_blocker == Blocker.CHECK_PENDING:
         return Placement(state.node_name, local_blocker)

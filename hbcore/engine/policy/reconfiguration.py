@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import admission
+from hbcore.engine.policy import admission, moves
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ClusterConfig, LinkConfig, Voters
@@ -59,6 +59,7 @@ def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: i
     if refusal := admission.find_refusal(state, proposed.groups, now_ns, local_only=True):
         return refusal
     definitions = {group.name: group for group in proposed.groups}
+    interrupted = moves.list_interrupted(state, proposed.groups)
     reserving = state.config.list_reserving_nodes(proposed)
     for name, group in state.groups.items():
         owner = _find_current_owner(state, name, now_ns) if group.lifecycle.stopped else state.node_name
@@ -66,7 +67,7 @@ def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: i
             continue
         if others := reserving - {owner}:
             return admission.Refusal("fence-storage-in-use", {"group": name, "owner": owner, "node": min(others)})
-        if list_stops(group.definition, definitions.get(name)):
+        if name in interrupted or list_stops(group.definition, definitions.get(name)):
             return admission.Refusal("edits-stop-exclusive", {"group": name})
     return None
 

@@ -109,6 +109,7 @@ class _WireOverrideKind(StrEnum):
     OUTDATE = "outdate"
     NO_SBD = "no-sbd"
     IDENTITY = "identity"
+    OMITTED = "omitted"
 
 
 _ALLOWED_VALUES = {  # the other kinds take any valid name, or ""

@@ -117,6 +117,20 @@ MESSAGES: dict[str, str] = {
     "review-reload": "{node} will load its configuration files, which are not in use yet.",
     "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
     "{deadtime}, which works with both the old and the new timing.",
+    "review-two-versions": "Resources move between groups, or a group's first resource or exclusivity changes. The "
+    "groups concerned stop first, and start again with the new configuration.",
+    "review-omitting": "Waiting until the groups concerned have stopped on all nodes.",
+    "review-resumes": "The groups that an incomplete change has stopped may start again.",
+    "change-needs-stop": "this change requires stopping {groups}. Run `{commands}`, repeat it, and run `hbctl group "
+    "start`. Or pass --yes to have that done for you.",
+    "change-not-omitted": "{group} could start during this change. Repeat the command.",
+    "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
+    "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "
+    "there by hand, and run `hbctl group cleanup {group}`.",
+    "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Repeat the command, or run "
+    "`hbctl config apply` to continue with the files as they are. Cause: {reason}",
+    "change-move-with-ha-cf": "This change needs two versions, so it cannot include a manual edit of ha.cf. Undo "
+    "that edit, repeat the command, and then change ha.cf.",
     "review-timing-first": "Step 1 of 2: intermediate timing.",
     "review-timing-second": "Step 2 of 2: new timing.",
     "change-timing-incomplete": "The change stopped at the intermediate timing, which is safe to use. Repeat the "

@@ -135,6 +135,7 @@ MESSAGES: dict[str, str] = {
     "asked-fence": "{about} confirmed off by operator",
     "asked-power-off": "fencing requested for {about}",
     # -- Causes, shown in parentheses in an event ----------------------------------------------------------------------
+    "cause-omitted": "configuration change",
     "cause-stopped-by-operator": "by operator",
     "cause-pinned": "moved by operator",
     "cause-duplicate-name": "duplicate node name",
@@ -181,6 +182,7 @@ MESSAGES: dict[str, str] = {
     "cause-abandoned": "hbcored was unresponsive for too long",
     "cause-peer-answers": "the peer still answers for the virtual IP",
     # -- Reasons for a group's placement -------------------------------------------------------------------------------
+    "why-omitted": "stopped for a configuration change",
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
     "why-pinned": "moved to {preferred_node} by operator; `hbctl group unpin {group}` allows failback",
     "why-pinned-elsewhere": "pinned to {preferred_node} by operator; `hbctl group unpin {group}` removes the pin",
@@ -477,6 +479,8 @@ MESSAGES: dict[str, str] = {
     "group cleanup {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-change-incomplete": "{group} stays stopped until a configuration change is complete. If that was "
+    "interrupted, repeat its command, or run `hbctl config apply` to continue with the files as they are",
     "alarm-suspended": "{group} stays stopped until `hbctl cluster start --all`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",

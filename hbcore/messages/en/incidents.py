@@ -51,6 +51,7 @@ MESSAGES: dict[str, str] = {
     "incident-slow-stop": "{group} took too long to stop on {node}",
     "incident-unmonitored": "a resource of {group} is not monitored",
     "incident-hook-failed": "a hook of {group} failed on {node}",
+    "incident-change-incomplete": "a configuration change is incomplete",
     "incident-suspended": "the whole cluster was stopped",
     "incident-disabled": "a resource of {group} is disabled",
     "incident-maintenance-stuck": "maintenance of {group} is waiting",

@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy import moves
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
@@ -20,6 +21,7 @@ from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.events import ProposalChanged, VersionDeferred
 from hbcore.model.group_identity import derive_bindings, match_groups
 from hbcore.model.heartbeat import Proposal
+from hbcore.model.omission import derive_omissions
 from hbcore.model.override import Override
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.rng import RandomStream
@@ -125,6 +127,14 @@ class SimConfigFollower:
         bindings = bind_groups(self.head.config, files.config, self.machine.kernel.stored.overrides)
         return replace(self.head.derive(files, number, merged), overrides=bindings)
 
+    def derive_intermediate(
+        self, omitted: Iterable[str], number: int = 0, merged: Iterable[ConfigVersion] = ()
+    ) -> SimVersion:
+        """Return a child of the head that has the same files, and omits these groups."""
+        version = self.head.derive(self.head.files, number, merged)
+        omissions = derive_omissions(version.ref, omitted, self.machine.kernel.stored.overrides)
+        return replace(version, overrides=(*version.overrides, *omissions))
+
     def commit(self, version: SimVersion, missed: Iterable[SimVersion] = ()) -> bool:
         """Store a version after the `missed` ones, and keep edited files. Return False unless it is a descendant."""
         head = self.head
@@ -201,7 +211,8 @@ class SimConfigFollower:
         engine.state.extend_steady_state(self.machine.now)
         local, *peers = list_node_versions(engine.state, self.machine.now)
         self.reports_divergence = any(config_sync.are_siblings(local.version, peer.version) for peer in peers)
-        for step in config_sync.list_steps(local, peers, len(self.machine.config.nodes)):
+        steps = config_sync.list_steps(local, peers, len(self.machine.config.nodes))
+        for step in moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now):
             if step.version.number > self.head.number and self._take_step(step):
                 self._checker.count(f"version by {step.action}")
                 return
@@ -214,6 +225,8 @@ class SimConfigFollower:
             is_committed = self.commit(peer.head, peer.history[:-1])
             self.reports_divergence |= not is_committed
             return is_committed
+        if step.action is SyncAction.OMIT:
+            return self.commit(self.derive_intermediate(step.omitted, step.version.number, step.parents))
         for files in (self.head.files, self.files):
             if files.digest == step.version.digest:
                 derive = self.derive_edit if step.is_new_edit else self.head.derive

@@ -21,7 +21,7 @@ from hbcore.model.effects import Effect, LogEvent, RunOperation
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
 
-_FORCED_STOPS = frozenset({*OwnershipLoss, "abandoned"})
+_FORCED_STOPS = frozenset({*OwnershipLoss, "abandoned", Blocker.OMITTED})
 _REQUESTED_STOPS = frozenset({"pinned", "group-removed", Blocker.STOPPED, Blocker.STANDBY_HERE})
 
 

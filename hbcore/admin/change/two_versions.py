@@ -1,0 +1,113 @@
+"""Commit a change that moves resources, or changes `exclusive`, as two versions (docs/decisions/0062).
+
+The first one has the old files, and omits the groups concerned. Commands, whole files and the wizard all use this.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from hbcore.admin.change import identities
+from hbcore.admin.change.changeset import Changeset, is_host_config
+from hbcore.admin.dispatch import AdminContext
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.status import VersionRef
+from hbcore.config.load import parse_draft
+from hbcore.host.storage.config_versions import FileContents, compute_wire_digest
+from hbcore.model.config import ConfigVersion
+from hbcore.model.group_change import list_concerned_groups
+from hbcore.model.omission import list_omitted
+
+
+def add_concerned(draft: Changeset) -> Changeset:
+    """Return the changeset with `concerned`. A local change has none, because one node orders its own operations.
+
+    Raises:
+        ControlError: The first version would load a manual edit of ha.cf, on this node only.
+    """
+    rollout = draft.rollout
+    if rollout is None or draft.has_errors:
+        return draft
+    old = parse_draft(draft.before)
+    names = set(list_concerned_groups(old.groups, parse_draft(draft.after).groups))
+    for node in rollout.peers if draft.superseded else ():
+        if node not in old.witnesses:
+            diverged = parse_draft({**draft.before, **rollout.fetch_latest_version(node).files})
+            names.update(list_concerned_groups(diverged.groups, old.groups))
+            names.update(list_concerned_groups(diverged.groups, parse_draft(draft.after).groups))
+    if names and old.needs_restart(parse_draft(_select_first_files(draft))):
+        raise ControlError("change-move-with-ha-cf")
+    return replace(draft, concerned=tuple(sorted(names)))
+
+
+def add_resumed(draft: Changeset) -> Changeset:
+    """Return the changeset with `resumed`."""
+    if not is_host_config(draft.store.config_dir):
+        return draft
+    head = draft.store.read_committed()
+    return replace(draft, resumed=tuple(list_omitted(head.ref, identities.read_overrides(head).all())))
+
+
+def extend_preview(preview: DraftResult, draft: Changeset) -> DraftResult:
+    """Add the offer to stop the running groups concerned, or say that an interrupted change ends."""
+    if draft.resumed:
+        preview = replace(preview, steps=[*preview.steps, make_message("review-resumes")])
+    groups = draft.rollout.groups.values() if draft.rollout else ()
+    running = [group for group in groups if group.name in draft.concerned and group.state in ("started", "starting")]
+    if not running:
+        return preview
+    names = [group.display_name for group in running]
+    commands = "; ".join(f"hbctl group stop {name}" for name in names)
+    return replace(
+        preview,
+        stops=[group.name for group in running],
+        steps=[*preview.steps, make_message("review-two-versions")],
+        unconfirmed=make_message("change-needs-stop", groups=", ".join(names), commands=commands),
+    )
+
+
+def commit_first(draft: Changeset, context: AdminContext) -> ConfigVersion:
+    """Commit the version that omits the groups concerned. Raises ControlError like `Changeset.write`."""
+    draft.require_current()
+    if not draft.superseded and set(draft.concerned) <= set(draft.resumed):  # an interrupted command has done so
+        return draft.parent
+    files = _select_first_files(draft)
+    first = Changeset(
+        draft.store,
+        files,
+        files,
+        draft.rollout,
+        draft.validations,
+        parent=draft.parent,
+        superseded=draft.superseded,
+        lost_number=draft.lost_number,
+        omitted=draft.concerned,
+    )
+    return first.write(context.command, context.reason, context.user)
+
+
+def commit_second(draft: Changeset, first: ConfigVersion, context: AdminContext) -> ConfigVersion:
+    """Wait until the groups that `first` omits have stopped everywhere, and commit the change.
+
+    Raises:
+        ControlError: A group did not stop, a node was lost, or another change came in between.
+    """
+    assert draft.rollout is not None
+    draft.rollout.await_loaded(first, {})
+    loaded = VersionRef(number=first.number, digest=first.digest)
+    validations = {node: replace(result, version=loaded) for node, result in draft.validations.items()}
+    second = replace(draft, parent=first, validations=validations, lost_number=0)
+    try:
+        second.require_admission()
+        return second.write(context.command, context.reason, context.user)
+    except ControlError:
+        # If all nodes have loaded the same edited files, they commit them by themselves once the groups have stopped.
+        head = draft.store.read_committed()
+        if head.command or head.ref.digest != compute_wire_digest(draft.after) or "ha.cf" in draft.changed_files:
+            raise
+        return head.ref
+
+
+def _select_first_files(draft: Changeset) -> FileContents:
+    return {**draft.before, "ha.cf": (draft.edited or draft.before)["ha.cf"]}

@@ -1,0 +1,141 @@
+"""Changes that take two versions (docs/decisions/0062), with real daemons."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import Any
+
+import pytest
+
+from tests.support.cluster.database import AUTHKEYS, HA_CF
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import start_hbcored, until, write_file
+
+NODES = ("node1", "node2")
+SECOND = "192.168.100.101"
+BEFORE = f"node1 {VIP}/24 db\nnode2 {SECOND}/24\n"
+AFTER = f"node1 {VIP}/24\nnode2 {SECOND}/24 db\n"
+NOT_EXCLUSIVE = f"groups:\n  {VIP}: {{exclusive: false}}\n  {SECOND}: {{exclusive: false}}\n"
+# Its stop lasts for as long as the file "hold" exists.
+SERVICE = """#!/bin/sh
+cd /var/log
+case $1 in start) touch running;; stop) touch stopping; while [ -e hold ]; do sleep 0.1; done; rm -f running stopping;;
+*) [ -e running ] && echo running || exit 3;; esac
+"""
+
+
+@contextmanager
+def start_pair(yaml: str = "", *, has_tunnel_key: bool = True) -> Iterator[Cluster]:
+    with Cluster(nodes=NODES) as c:
+        for node in NODES:
+            config = c.directory(node, "config")
+            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)))
+            write_file(config / "haresources", BEFORE)
+            write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{yaml}")
+            write_file(config / "authkeys", AUTHKEYS)
+            write_file(config / "resource.d/db", SERVICE, 0o755)
+            if not has_tunnel_key:
+                (config / "tunnel.key").unlink()
+        c.start()
+        until(lambda: list_running(c) == ["node1"], 60)
+        yield c
+
+
+def list_running(c: Cluster) -> list[str]:
+    return [node for node in NODES if (c.directory(node, "log") / "running").exists()]
+
+
+def list_versions(c: Cluster) -> list[int]:
+    return [node["config_version"]["number"] for node in c.status("node1")["nodes"]]
+
+
+def run(c: Cluster, line: str, *, code: int = 0, node: str = "node1") -> Any:
+    result = c.hbctl(node, *line.split(), "--json")
+    assert result.code == code, result
+    return json.loads(result.out)
+
+
+@contextmanager
+def hold_stop(c: Cluster) -> Iterator[None]:
+    hold = c.directory("node1", "log") / "hold"
+    hold.touch()
+    try:
+        yield
+    finally:
+        hold.unlink()
+
+
+def await_stopping(c: Cluster) -> None:
+    until((c.directory("node1", "log") / "stopping").exists, 60)
+
+
+@pytest.mark.system
+def test_command_stops_the_group_only_if_confirmed_and_can_be_undone() -> None:
+    with start_pair() as c:
+        command = f"group edit {VIP} --exclusive false"
+        assert run(c, command, code=1)["error"]["code"] == "change-needs-stop"
+        assert list_versions(c) == [1, 1]
+        result = run(c, f"{command} --yes")
+        assert (result["stops"], list_versions(c), list_running(c)) == ([VIP], [3, 3], ["node1"])
+        run(c, f"undo {result['undo_id']} --yes", node="node2")
+        assert c.status("node1")["groups"][0]["exclusive"]
+        assert list_running(c) == ["node1"]
+
+
+@pytest.mark.slow
+def test_manual_group_keeps_its_node_and_its_dependent_with_a_new_address() -> None:
+    groups = f"{VIP}: {{name: db, failover: manual, failback: manual}}, {SECOND}: {{runs_with: db, starts_after: db}}"
+    with start_pair(f"groups: {{{groups}}}\n") as c:
+        run(c, "standby node1 --yes")
+        run(c, "online node1 --yes")
+        result = run(c, f"group edit db --set {VIP} 192.168.100.102/24 --yes")
+        assert {effect["node"] for effect in result["effects"]} == {"node2"}
+        assert [(group["state"], group["node"]) for group in c.status("node1")["groups"]] == [("started", "node2")] * 2
+        run(c, f"undo {result['undo_id']} --yes")
+        assert list_running(c) == ["node2"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_abandoned", [False, True])
+def test_interruption_between_the_versions_is_critical_until_an_operator_continues(is_abandoned: bool) -> None:
+    with start_pair() as c, ThreadPoolExecutor(1) as pool:
+        edited = c.directory("node1", "config") / "haresources"
+        write_file(edited, AFTER)
+        with hold_stop(c):
+            command = pool.submit(run, c, "config apply --yes", code=1)
+            await_stopping(c)
+            until(lambda: list_versions(c) == [2, 2])
+            assert c.hbctl("node2", "health").code != 0
+            c.kill("node2", "hbcore", "KILL")
+            assert command.result()["error"]["code"] == "change-incomplete"
+        start_hbcored(c, "node2")
+        until(lambda: not list_running(c) and all(c.hbctl(node, "health").code == 2 for node in NODES), 60)
+        assert "alarm-change-incomplete" in {alarm["code"] for alarm in c.status("node2")["alarms"]}
+        run(c, f"group start {VIP} --yes", code=1)
+        assert edited.read_text() == AFTER
+        if is_abandoned:
+            run(c, "config discard --yes")
+        run(c, "config apply --yes")
+        assert list_versions(c) == [3, 3]
+        assert edited.read_text() == (BEFORE if is_abandoned else AFTER)
+        until(lambda: len(list_running(c)) == 1 and c.hbctl("node1", "health").code == 0, 60)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("yaml", [NOT_EXCLUSIVE, ""], ids=["by themselves", "by config apply"])
+def test_identical_files_become_two_versions_without_a_tunnel(yaml: str) -> None:
+    with start_pair(yaml, has_tunnel_key=False) as c, ThreadPoolExecutor(1) as pool:
+        with hold_stop(c):
+            for node in NODES:
+                write_file(c.directory(node, "config") / "haresources", AFTER)
+                c.kill(node, "pulse", "USR2")
+            command = None if yaml else pool.submit(run, c, "config apply --yes")
+            await_stopping(c)
+            until(lambda: list_versions(c) == [2, 2])
+            assert list_running(c) == ["node1"]
+        assert command is None or command.result()["version"] == 3
+        until(lambda: (list_versions(c), list_running(c)) == ([3, 3], ["node2"]), 60)
+        assert {(c.directory(node, "config") / "haresources").read_text() for node in NODES} == {AFTER}
