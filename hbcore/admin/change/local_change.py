@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from hbcore.admin import service
 from hbcore.admin.change.changeset import Changeset, find_daemon, is_host_config
+from hbcore.admin.change.rollout import version_from_ref
 from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.api.errors import ControlError, make_message
@@ -29,18 +30,33 @@ def find_assumption(draft: Changeset) -> Message | None:
     if members.check_node_list(accepted, draft.after["ha.cf"]) and not service.find_pid():
         return make_message("local-assumes-members")
     config = parse_draft(draft.before)
-    if not draft.is_structural or get_local_node_name() in config.witnesses:  # nobody fetches from a witness
+    if get_local_node_name() in config.witnesses:  # nobody fetches from it
         return None
-    servers = list(config.resource_nodes)
-    if (daemon := find_daemon(draft.store.config_dir)) is not None:
-        servers = [node for node in servers if node != daemon.local_node]
-        for node in daemon.status.nodes:
-            if node.name in servers and node.contact in ("two-way", "one-way"):
-                raise ControlError("local-server-running", node=node.name)
+    # The versions that the change replaces unseen may have other resources too.
+    if not (draft.is_structural or draft.superseded or draft.lost_number):
+        return None
+    servers = _list_silent_servers(draft, config)
     if accepted is None or not servers:
         return None
-    _require_unused_addresses(config)
+    if draft.is_structural:
+        _require_unused_addresses(config)
     return make_message("local-assumes-stopped", nodes=", ".join(servers))
+
+
+def _list_silent_servers(draft: Changeset, config: ClusterConfig) -> list[str]:
+    """Return the servers whose hbcored is not heard. Refuse if the change may alter the resources of another one."""
+    daemon = find_daemon(draft.store.config_dir)
+    if daemon is None:
+        return list(config.resource_nodes)
+    silent = []
+    for node in daemon.status.nodes:
+        if node.witness or node.name == daemon.local_node:
+            continue
+        if node.contact not in ("two-way", "one-way"):
+            silent.append(node.name)
+        elif draft.is_structural or version_from_ref(node.config_version) in draft.superseded:
+            raise ControlError("local-server-running", node=node.name)
+    return silent
 
 
 def _require_unused_addresses(config: ClusterConfig) -> None:

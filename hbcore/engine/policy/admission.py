@@ -67,7 +67,7 @@ def find_refusal(
         return Refusal("group-in-maintenance", {"group": name})
     if not superseded and not is_structural(state.config.groups, groups):
         return None
-    leftovers = list(_iter_local_leftovers(state))
+    leftovers = list(_iter_local_leftovers(state, groups))
     if not local_only:
         if refusal := _check_peers(state, {state.config.version, *superseded}, now_ns):
             return refusal
@@ -151,8 +151,12 @@ def _runs_older_version(state: EngineState, now_ns: int) -> bool:
     return any(version.number > own.number and version.digest != own.digest for version in versions)
 
 
-def _iter_local_leftovers(state: EngineState) -> Iterator[_Leftover]:
+def _iter_local_leftovers(state: EngineState, groups: Sequence[GroupDef]) -> Iterator[_Leftover]:
+    # A node with a damaged version keeps running what that defined, until a change restores those definitions.
+    restored = groups if state.config_sync.damaged_version > state.config.version.number else ()
     for group in state.groups.values():
+        if any(new.name == group.name and has_same_resources(group.definition, new) for new in restored):
+            continue
         if not group.is_applied and _may_run(group.lifecycle.run_state, is_frozen=group.frozen):
             yield _Leftover(state.node_name, group.wire_id, state.node_name in state.blocked_nodes(group))
 

@@ -177,6 +177,7 @@ def test_edit_found_at_startup_holds_the_group_and_diverged_histories_wait_for_a
         until(lambda: "alarm-config-diverged" in list_alarms(c, "node1"), 30)
         until(lambda: [c.hbctl(node, "health").code for node in NODES] == [2, 2], 30)
         assert c.hbctl("node1", "config", "apply", "--yes").code == 1
+        assert refuse(c, "node1", "config apply --local --force") == "local-server-running"
         assert (list_versions(c), list_running(c)) == ([2, 3], ["node2 newer"])
         run(c, "node1", "config apply --force")
         until(lambda: (list_versions(c), list_running(c)) == ([4, 4], ["node1 other"]), 30)
