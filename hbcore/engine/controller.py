@@ -130,15 +130,13 @@ def _follow_configuration(state: EngineState, group: Group, policy: OwnershipPol
     """Continue a pending edit, and mark the services that another group, which has them too, runs on this node."""
     if group.is_reconciling:
         reconcile.advance(state, group, policy, now_ns)
-    if not group.sharing_groups:
-        return
     in_use: set[tuple[str, ...]] = set()
     for name in group.sharing_groups:
         other = state.groups[name]
         recorded = {entry.resource.service_id for entry in other.lifecycle.resources if entry.record}
         in_use |= recorded & other.configured.services & group.configured.services
     for entry in group.lifecycle.resources:
-        entry.is_used_by_other_group = entry.resource.service_id in in_use
+        entry.is_used_by_other_group = bool(in_use) and entry.resource.service_id in in_use
 
 
 def _conclude_transitions(state: EngineState, group: Group, now_ns: int) -> None:

@@ -799,3 +799,19 @@ def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: Cluste
     c.second.kill_daemon()
     c.run(3)
     assert c.operations == ["node2 stop db"]
+
+
+def test_service_is_a_stray_copy_once_its_other_group_is_removed(config: ClusterConfig) -> None:
+    web = Resource("web", "script", "web", policy=POLICY)
+    config = with_resources(config, *config.groups[0].resources, web)
+    other = replace(config.groups[0], name="other", prefer=("node2", "node1"), resources=(web,), exclusive=False)
+    c = Cluster(replace(config, groups=(*config.groups, other)))
+    c.world.shared_services = {"web": (GROUP, "web")}
+    c.boot()
+    for machine in c.world.machines:
+        assert machine.load_config(config)
+    c.run(5)
+    assert not c.second.kernel.services
+    c.second.kernel.services.add((GROUP, "web"))
+    c.run(65)
+    assert c.operations == ["node2 stop web"]
