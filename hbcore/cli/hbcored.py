@@ -123,7 +123,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
     committed = members.select_committed(store, version) if version is not None and version.is_stored else {}
-    checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)
+    checked = run_preflight(options.config, node, joining=joining, committed=committed)
     if version and (note := members.explain_ignored_edits(store, version, committed, is_valid=bool(checked.config))):
         print(note, file=sys.stderr)
         edit_errors = [p for p in load_config(options.config, node).problems if p.severity is Severity.ERROR]

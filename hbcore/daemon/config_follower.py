@@ -28,7 +28,14 @@ from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.model.config import ClusterConfig
-from hbcore.model.config_sync import SyncAction, SyncStep, is_compatible, list_edited_groups, list_steps
+from hbcore.model.config_sync import (
+    SyncAction,
+    SyncStep,
+    is_compatible,
+    list_edited_groups,
+    list_recovery_steps,
+    list_steps,
+)
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import EngineStep, ProposalChanged, VersionDamaged, VersionDeferred
 from hbcore.model.heartbeat import Proposal
@@ -273,6 +280,7 @@ class ConfigFollower:
         steps = list_steps(local, peers, len(self._state.config.nodes))
         if self._edited is not None:
             steps = list(moves.order_steps(self._state, steps, self._edited.draft.groups, clock.now_ns()))
+        steps += list_recovery_steps(local, peers, self._state.config_sync.newest)
         if (head := self._head) is not None:
             steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet
             for peer in peers:

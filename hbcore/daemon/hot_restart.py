@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from hbcore.agents.lookup import MissingAgent, find_agent
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
@@ -69,6 +71,8 @@ class HandoverCoordinator:
             refusal = _make_refusal("reload-timing-unconfirmed", ", ".join(nodes))
         elif path := self._find_unusable_secret(request):
             refusal = _make_refusal("reload-secret-unusable", path)
+        elif resource := self._find_missing_agent():
+            refusal = _make_refusal("reload-agent-missing", resource)
         elif request.voters != self._engine.state.config.voters:
             refusal = self._check_membership(request, now_ns)
             if refusal is None and (unready := self._find_unready_peers(request, now_ns)):
@@ -114,6 +118,15 @@ class HandoverCoordinator:
                     SecretResolver(self._config_dir).resolve(resource.args, resource.secrets)
                 except OSError as error:
                     return str(error.filename)
+        return ""
+
+    def _find_missing_agent(self) -> str:
+        """Return a running resource that the new daemon could not probe, because its agent is missing; or ""."""
+        paths = build_agent_paths(self._config_dir)
+        for group in self._engine.state.groups.values():
+            for entry in group.lifecycle.running:
+                if entry.resource.address is None and isinstance(find_agent(entry.resource, paths), MissingAgent):
+                    return entry.resource.name
         return ""
 
     def _check_membership(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:

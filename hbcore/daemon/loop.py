@@ -136,7 +136,6 @@ class DaemonLoop:
         )
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
         self._inputs.damaged_files = node_state.get_quarantined() + ([damaged] if damaged else [])
-        node_state.record_config(state_dir, config)
         self._records = RecordStore(self._runtime)
         now = clock.now_ns()
         self._engine = Engine(
@@ -373,7 +372,6 @@ class DaemonLoop:
         previous = self._hello.config
         self._hello = replace(self._hello, config=config)
         self._inputs.accepted_risks = config.accepted_risks
-        node_state.record_config(self._state_dir, config)
         self._config_worker.set_digest(f"{config.digest():08x}")
         self._secrets.set_config(config)
         fence_devices = prepare_devices(config.fencing, Path(self._hello.config_dir))

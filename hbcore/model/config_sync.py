@@ -35,6 +35,7 @@ class NodeVersion(Struct, frozen=True):
 class SyncAction(StrEnum):
     ADOPT = "adopt"  # commit a peer's version, whose contents this node has already
     FETCH = "fetch"  # copy a peer's version, and commit it if it descends from this node's
+    RECOVER = "recover"  # commit a version that no live server has, if this node has its contents
     PROPOSE = "propose"  # commit the edited files, which all nodes have
     OMIT = "omit"  # commit the present contents again, without the groups between which the edit moves resources
 
@@ -47,6 +48,11 @@ class SyncStep(Struct, frozen=True):
     node: str = ""
     parents: tuple[ConfigVersion, ...] = ()
     omitted: tuple[str, ...] = ()  # the groups of an OMIT
+
+    @property
+    def is_announced(self) -> bool:
+        """True if another node has committed the version."""
+        return self.action in (SyncAction.ADOPT, SyncAction.FETCH, SyncAction.RECOVER)
 
     @property
     def is_new_edit(self) -> bool:
@@ -108,6 +114,16 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
         version = ConfigVersion(parents[0].number + 1, local.proposal.digest)
         steps.append(SyncStep(SyncAction.PROPOSE, version, parents=parents))
     return steps
+
+
+def list_recovery_steps(local: NodeVersion, peers: Sequence[NodeVersion], newest: ConfigVersion) -> list[SyncStep]:
+    """Return the step to the `newest` version that this node has heard of, unless a live server can supply it."""
+    servers = [local, *(peer for peer in peers if not peer.is_witness)]
+    if local.is_witness or any(server.version.number >= newest.number for server in servers):
+        return []
+    # The identities of edited groups follow from the previous version, as they do for a proposal.
+    has_files = newest == ConfigVersion(local.version.number + 1, local.files_digest)
+    return [SyncStep(SyncAction.RECOVER, newest, parents=(local.version,) if has_files else ())]
 
 
 def _supports(node: NodeVersion, digest: int) -> bool:

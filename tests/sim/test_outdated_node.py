@@ -127,3 +127,21 @@ def test_returning_node_does_not_start_a_group_that_was_stopped_meanwhile(topolo
     for _ in range(250):
         assert cluster.run(0.1, "fs") == []
     assert first.engine is not None and not first.engine.state.is_catching_up(first.now)
+
+
+@pytest.mark.parametrize("by_command", [False, True])
+@pytest.mark.parametrize("topology", TOPOLOGIES)
+def test_survivor_recovers_the_version_of_a_committer_that_is_lost_at_once(topology: int, by_command: bool) -> None:
+    cluster = Cluster(topology)
+    version = cluster.owner.derive_edit(SimFiles(cluster.config, frozenset({1})))
+    cluster.owner.has_tunnel = False
+    cluster.owner.commit(version)
+    cluster.run(2)
+    cluster.lose_owner()
+    cluster.run(4)
+    if by_command:
+        cluster.standby.prepared = version
+    else:
+        cluster.standby.files = version.files
+    assert len(cluster.run(20)) == 1
+    assert cluster.standby.head.ref == version.ref

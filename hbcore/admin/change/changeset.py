@@ -29,11 +29,12 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.actions import PlannedEffect
-from hbcore.api.schema.replication import ConfigFinding, HaCfChange, ValidateConfigResult
+from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
+from hbcore.daemon.api.config_worker import store_prepared
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
 from hbcore.engine.policy.constraints import sort_primaries_first
 from hbcore.host.storage import node_state
@@ -301,6 +302,7 @@ class Changeset(Struct, frozen=True):
         remaining = self._list_committers(rollout)
         first_server = remaining[0]
         witnesses = parse_draft(self.before).witnesses
+        self._prepare_on_servers(rollout, [node for node in remaining[1:] if node not in witnesses], versions[-1])
         committed: list[str] = []
         while remaining and not committed:
             node = remaining.pop(0)
@@ -310,6 +312,33 @@ class Changeset(Struct, frozen=True):
         if remaining:
             self._write_in_parallel(rollout, remaining, versions, committed)
         return versions[-1].ref
+
+    def _prepare_on_servers(self, rollout: Rollout, nodes: list[str], version: StoredVersion) -> None:
+        """Leave a copy on `nodes`, which would be outdated if the first server were lost just after its commit."""
+
+        def prepare_on(node: str) -> None:
+            if node == rollout.local_node:
+                store_prepared(self.store, self._export(version, node))
+            else:
+                rollout.prepare_version(node, self._export(version, node))
+
+        with ThreadPoolExecutor(len(nodes) or 1) as pool:
+            writes = {node: pool.submit(prepare_on, node) for node in nodes}
+        for node, write in writes.items():
+            try:
+                write.result()
+            except NodeWentDownError:
+                if self.node_change is not None:
+                    raise
+                self.require_quorum()
+                self.require_admission()
+            except ControlError as error:
+                raise ControlError("review-rejected-by-peer", node=node, reason=error) from None
+
+    def _export(self, version: StoredVersion, node: str) -> ConfigVersionInfo:
+        """Return the version with the shared files, and the secrets that `node` needs."""
+        files = _select_files(self.store.config_dir, self.after, node)
+        return msgspec.structs.replace(version_to_api(version, with_files=True), files=files)
 
     def _write_in_parallel(
         self, rollout: Rollout, nodes: list[str], versions: list[StoredVersion], committed: list[str]
@@ -401,11 +430,9 @@ class Changeset(Struct, frozen=True):
             with contextlib.suppress(ControlError):  # it also notices the version by itself
                 rollout.request_load(node)
             return
-        version = version_to_api(versions[-1], with_files=True)
         try:
-            files = _select_files(self.store.config_dir, self.after, node)
             ha_cf_base = self.validations[node].ha_cf_base if self.ha_cf else ""
-            rollout.push_version(node, msgspec.structs.replace(version, files=files), ha_cf_base)
+            rollout.push_version(node, self._export(versions[-1], node), ha_cf_base)
         except NodeWentDownError:
             if self.node_change is None:
                 self.require_quorum()

@@ -417,6 +417,10 @@ class Rollout:
         # A node may re-execute, which restarts its tunnel. That is slow to return on a busy host.
         self._peer_timeout_s = RELOAD_TIMEOUT_S
 
+    def prepare_version(self, node: str, version: ConfigVersionInfo) -> None:
+        """Have a peer store a copy of a version. Raises the same errors as `push_version`."""
+        self._call_peer(node, lambda client: client.prepare_config(version))
+
     def push_version(self, node: str, version: ConfigVersionInfo, ha_cf_base: str = "") -> None:
         """Commit a version on a peer. `ha_cf_base`, if given, is the digest that its ha.cf must still have.
 

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import drbd, members
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import get_local_node_name, run_preflight
+from hbcore.admin.check.preflight import get_local_node_name, has_errors, run_preflight
 from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
@@ -31,7 +31,7 @@ from hbcore.api.schema.replication import ConfigFinding, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
 from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
-from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest
+from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
@@ -126,6 +126,10 @@ def validate_files(
     staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
     with stage_files(config_dir, staged) as staging_dir:
         result = run_preflight(staging_dir, node)
+        errors = [_restore_paths(item, staging_dir, config_dir) for item in result.problems if has_errors([item])]
+        if in_effect and errors and all((item.code, item.args) in known_problems for item in errors):
+            # An agent that this node already lacks must not prevent every other change.
+            result = run_preflight(staging_dir, node, committed=select_shared({**on_disk, **staged}))
         problems = list(result.problems)
         if result.config is not None:
             problems += _check_additions(

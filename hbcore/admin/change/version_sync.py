@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import commit_checks, ha_cf_change, identities, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
@@ -217,6 +217,10 @@ def _restore_running(store: VersionStore, running: ConfigVersion) -> None:
 def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
     head = store.read_committed()
     try:
+        if step.version.number > head.number and _commit_prepared(store, step):
+            return
+        if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != head.ref.digest:
+            return  # the version is lost, as an alarm says
         if step.action is SyncAction.FETCH:
             _fetch(store, head, runtime_dir, step.node)
         elif step.version.number > head.number:
@@ -228,6 +232,20 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
             raise
 
 
+def _commit_prepared(store: VersionStore, step: SyncStep) -> bool:
+    """Commit the prepared copy of a version that a peer has announced. Return False if there is no usable one.
+
+    Two changes of ha.cf alone look the same in heartbeats, so neither copy is used then.
+    """
+    if not step.is_announced:
+        return False
+    stored = (msgspec.msgpack.decode(data, type=ConfigVersionInfo) for data in store.read_prepared(step.version.number))
+    copies = [copy for copy in stored if compute_wire_digest(copy.files) == step.version.digest]
+    if not copies or any((copy.nodes, copy.ha_cf) != (copies[0].nodes, copies[0].ha_cf) for copy in copies):
+        return False
+    return accept_version(store, max(copies, key=lambda copy: copy.at)).refusal is None
+
+
 def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) -> None:
     """Commit a version whose contents are those of the committed version or of the edited files."""
     files = store.read_files()
@@ -236,13 +254,16 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     if step.version.digest == head.ref.digest:
         files |= select_shared(head.files)
     elif step.version.digest == compute_wire_digest(files):
-        _require_valid(validate_files(store.config_dir, files).findings)
+        if step.action is SyncAction.PROPOSE:
+            _require_valid(validate_files(store.config_dir, files).findings)
+        else:
+            _require_loadable(store, files)
     else:
         raise ConcurrentChangeError(store.config_dir)
     version = head.derive(files, time.time(), step.version.number, step.parents)
-    if step.action is SyncAction.ADOPT:
+    if step.action in (SyncAction.ADOPT, SyncAction.RECOVER):
         version = replace(version, replay_after=head.replay_after or head.number)
-    elif step.action is SyncAction.OMIT:
+    if step.action is SyncAction.OMIT:
         version = identities.omit_groups(version, step.omitted)
     elif step.is_new_edit:
         predecessors = identities.match_files(head.files, files).predecessors
@@ -251,7 +272,7 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
 
 
 def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: str) -> None:
-    """Commit the versions that a peer has and this node lacks, if the newest is valid on this node."""
+    """Commit the versions that a peer has and this node lacks, if hbcored could start with the newest."""
     on_disk = store.read_ha_cf()
     base = (store.read_version(head.replay_after) if head.replay_after else None) or head
     fetched = asyncio.run(_download(runtime_dir, node, head, base))
@@ -262,7 +283,7 @@ def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: st
     ha_cf = _choose_ha_cf(store, on_disk, fetched)
     *earlier, newest = _replay(store, fetched, ha_cf.data)
     if newest.files != {**head.files, "ha.cf": ha_cf.data}:
-        _require_valid(validate_files(store.config_dir, {**fetched[-1].files, **newest.files}).findings)
+        _require_loadable(store, newest.files)
     ancestors = [version for version in merge_lineages(newest.lineage, head.lineage) if version != newest.ref]
     newest = replace(newest, ancestors=pack_versions(ancestors))
     if fetched[-1].incomplete:
@@ -306,6 +327,13 @@ def _find_error(findings: Iterable[ConfigFinding]) -> Message | None:
 
 def _describe_problem(problem: Problem | None) -> Message | None:
     return None if problem is None else _find_error([problem_to_api(problem)])
+
+
+def _require_loadable(store: VersionStore, files: FileContents) -> None:
+    """Raise ControlError if hbcored could not start with a version that a peer has committed."""
+    checked = run_preflight(store.config_dir, get_local_node_name(), joining=True, committed=files)
+    if checked.config is None:
+        _require_valid(map(problem_to_api, checked.problems))
 
 
 def _require_valid(findings: Iterable[ConfigFinding]) -> None:

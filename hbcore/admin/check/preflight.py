@@ -51,7 +51,6 @@ from hbcore.host.net.procfs_net import (
 )
 from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
-from hbcore.host.storage.node_state import has_run_config
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
@@ -97,7 +96,6 @@ class _PreflightOptions(Struct, frozen=True):
     node: str
     check_host: bool
     joining: bool
-    state_dir: Path | None
     proc: Path
     committed: Mapping[str, bytes | None]
 
@@ -116,7 +114,6 @@ def run_preflight(
     *,
     check_host: bool = True,
     joining: bool = False,
-    state_dir: Path | None = None,
     proc: Path = PROC,
     committed: Mapping[str, bytes | None] | None = None,
 ) -> PreflightResult:
@@ -128,13 +125,12 @@ def run_preflight(
         check_host: Check this host's agents and, if it is one of the nodes, its network. Pass False for a configuration
             meant for another host: agents are then looked up only in `config_dir`, and absent ones are not reported.
         joining: hbcored is starting, and replaces no running one. Errors in the programs of health checks and hooks are
-            then only warnings, because one broken script must not keep every group off this node.
-        state_dir: The state directory. If a node is `joining` with the configuration that it has last run, errors in
-            agents and `respawn` programs are only warnings too. Their cause is then a change to the host, such as a
-            package upgrade. The exception is a script that ignores its arguments, because a probe would start its
-            service.
+            then only warnings, because one broken script must not keep every group off this node. With `committed`,
+            so are those in `respawn` programs.
         proc: The procfs mount point from which to read routes, addresses and sysctls.
-        committed: The shared files to check instead of those in the directory.
+        committed: The shared files to check instead of those in the directory. A node must run its committed version,
+            so errors in agents, health checks and hooks are then only warnings. The exception is a script that ignores
+            its arguments, because a probe would start its service.
     """
     loaded = load_config(config_dir, node, committed)
     config = loaded.config
@@ -146,8 +142,8 @@ def run_preflight(
 
     # The draft is checked even after an error, to report as much as possible in one run.
     local_node = (node or os.uname().nodename).lower()
-    options = _PreflightOptions(config_dir, local_node, check_host, joining, state_dir, proc, committed or {})
-    scripts, program_problems = _check_programs(draft, config, options)
+    options = _PreflightOptions(config_dir, local_node, check_host, joining, proc, committed or {})
+    scripts, program_problems = _check_programs(draft, options)
     problems += program_problems
     if options.is_on_node(draft):
         _add_host_problems(problems, draft, options, is_valid=config is not None)
@@ -166,21 +162,16 @@ def run_preflight(
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
 
 
-def _check_programs(
-    draft: ClusterConfig, config: ClusterConfig | None, options: _PreflightOptions
-) -> tuple[dict[str, Path], Sequence[Problem]]:
+def _check_programs(draft: ClusterConfig, options: _PreflightOptions) -> tuple[dict[str, Path], Sequence[Problem]]:
     """Check the agents and `respawn` programs. Return the agents' paths by resource kind, and the problems."""
     local_config = options.select_local_duties(draft)
     scripts, problems = _check_agents(local_config, options.config_dir, options.check_host, options.committed)
-    if options.check_host:
-        problems += _check_respawn_programs(draft)
-    if not options.joining or options.state_dir is None or config is None:
-        return scripts, problems
-    has_run = has_run_config(options.state_dir, config)
-    has_unsafe_probe = any(problem.code == "script-ignores-arguments" for problem in problems)
-    if has_run and not has_unsafe_probe:
-        return scripts, _downgrade_errors(problems)
-    return scripts, problems
+    if options.committed and not any(problem.code == "script-ignores-arguments" for problem in problems):
+        problems = tuple(_downgrade_errors(problems))
+    respawn = list(_check_respawn_programs(draft)) if options.check_host else []
+    if options.committed and options.joining:
+        respawn = _downgrade_errors(respawn)
+    return scripts, (*problems, *respawn)
 
 
 def _add_host_problems(
@@ -198,7 +189,7 @@ def _add_host_problems(
     from hbcore.admin.check import commands  # pulse keeps whatever is imported here
 
     found = commands.find_problems(local_config, options.config_dir, options.proc)
-    problems += _downgrade_errors(found) if options.joining else found
+    problems += _downgrade_errors(found) if options.joining or options.committed else found
     if is_valid and not has_errors(problems):
         problems += commands.find_unknown_users(local_config)
 

@@ -269,6 +269,11 @@ class ApiClient:
         params = InstallConfigParams(version=version, ha_cf_base=ha_cf_base)
         return await self._call("install-config", params, InstallConfigResult, CONFIG_TIMEOUT_S)
 
+    async def prepare_config(self, version: ConfigVersionInfo) -> None:
+        """Store a copy of a configuration version on the node, without committing it."""
+        params = InstallConfigParams(version=version, prepare_only=True)
+        await self._call("install-config", params, InstallConfigResult, CONFIG_TIMEOUT_S)
+
     async def get_secrets(self, files: Sequence[str]) -> SecretsResult:
         """Return the digests of the node's secrets, and the contents of those shared `files` that it has."""
         return await self._call("secrets", SecretsParams(files=list(files)), SecretsResult, CONFIG_TIMEOUT_S)

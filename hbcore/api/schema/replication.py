@@ -212,10 +212,12 @@ class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         version: The version to install, including its files.
         ha_cf_base: The digest that the node's ha.cf must have; "" to accept any.
+        prepare_only: Only store a copy, which the node commits if a peer announces that version.
     """
 
     version: ConfigVersionInfo
     ha_cf_base: str = ""
+    prepare_only: bool = False
 
 
 class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):

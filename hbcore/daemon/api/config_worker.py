@@ -19,8 +19,15 @@ from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Message
 from hbcore.api.schema.changes import JobParams, QueryParams
-from hbcore.api.schema.replication import InstallConfigResult, SecretsParams, SecretsResult
+from hbcore.api.schema.replication import (
+    ConfigVersionInfo,
+    InstallConfigParams,
+    InstallConfigResult,
+    SecretsParams,
+    SecretsResult,
+)
 from hbcore.host.process.fork_client import ForkClient
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncStep
 
@@ -77,6 +84,14 @@ class SyncResult(msgspec.Struct, frozen=True):
     members_error: Message | None = None
 
 
+def store_prepared(store: VersionStore, version: ConfigVersionInfo) -> None:
+    """Store a prepared copy of a version. Raises ControlError if the write fails."""
+    try:
+        store.write_prepared(version.id, version.number, msgspec.msgpack.encode(version))
+    except OSError as error:
+        raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
+
+
 class ConfigWorkerClient:
     """The daemon's interface to the configuration helper processes. `request_load` is called after a commit."""
 
@@ -101,6 +116,7 @@ class ConfigWorkerClient:
         self._slots = asyncio.Semaphore(MAX_WORKERS)
         self._request_slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
+        self._store = VersionStore(config_dir)
         self._helpers = ForkClient(python_argv("hbcore.admin.fork_server"))
         self._environment = {
             **os.environ,
@@ -135,6 +151,9 @@ class ConfigWorkerClient:
         if isinstance(params, JobParams):
             return await asyncio.to_thread(JobLogs(self._runtime).read, params.job_id, params.offset)
         async with self._request_slots if method in REQUEST_METHODS else self._slots:
+            if isinstance(params, InstallConfigParams) and params.prepare_only:  # a helper would slow every change
+                await asyncio.to_thread(store_prepared, self._store, params.version)
+                return InstallConfigResult()
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:

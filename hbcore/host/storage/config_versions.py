@@ -6,6 +6,7 @@ meantime is never overwritten. authkeys and secret files are not part of any ver
 created is kept for as long as a version refers to it.
 
 Once the node has met a peer, the directory also holds the accepted ha.cf, which has the committed node list.
+During a change it holds a prepared copy of the next version, with the secrets that this node needs for it.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import contextlib
 import errno
 import fcntl
 import hashlib
+import math
 import os
 import re
 import stat
@@ -41,6 +43,7 @@ DISCARDED_SUFFIX = ".discarded"  # for the copy of an edited file that an operat
 FORMAT = 2
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
+_PREPARED_PREFIX = "prepared-"
 _ACCEPTED_FILE = "accepted"
 _PACKED_VERSION = struct.Struct(">II")
 _GENERATED_SECRET = re.compile(rb"secrets/[\w.-]+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
@@ -291,6 +294,30 @@ class VersionStore:
         with self._lock():
             return StoreSnapshot(self.read_committed(), self.read_files(), self.has_pending, self.read_accepted_ha_cf())
 
+    def write_prepared(self, id: str, number: int, data: bytes) -> None:
+        """Keep a copy of a version that another server is about to commit, until this node reaches its number.
+
+        Raises:
+            OSError: The write failed.
+        """
+        name = f"{_PREPARED_PREFIX}{number}-{hashlib.sha256(id.encode()).hexdigest()[:16]}"
+        with self._lock():
+            atomic_file.write(self._versions_dir / name, FORMAT, data)
+
+    def read_prepared(self, number: int) -> list[bytes]:
+        """Return the readable copies with this number. Concurrent and failed changes leave more than one."""
+        copies = []
+        for path in self._versions_dir.glob(f"{_PREPARED_PREFIX}{number}-*"):
+            with contextlib.suppress(atomic_file.StateFileError):
+                copies.append(atomic_file.read(path, FORMAT, bytes))
+        return [data for data in copies if data]
+
+    def _remove_prepared(self, up_to: float = math.inf) -> None:
+        for path in self._versions_dir.glob(f"{_PREPARED_PREFIX}*-*"):
+            number = path.name.split("-")[1]
+            if number.isdecimal() and int(number) <= up_to:
+                path.unlink()
+
     def has_version(self, number: int, id: str) -> bool:
         """True if this version is stored. A commit in progress is completed first."""
         self.complete_pending()
@@ -323,6 +350,7 @@ class VersionStore:
             with self._lock():
                 self._apply_pending()
                 (self._versions_dir / _ACCEPTED_FILE).unlink(missing_ok=True)
+                self._remove_prepared()
                 self._set_aside()
 
     def _set_aside(self) -> None:
@@ -454,6 +482,7 @@ class VersionStore:
     def _finish_commit(self, pending: _PendingCommit) -> None:
         """Store the ancestors. They come last, so that none of them is ever taken for the committed version."""
         with contextlib.suppress(OSError):  # the version is committed, even if the history has a gap
+            self._remove_prepared(pending.versions[-1].number)
             for version in pending.versions[:-1]:
                 atomic_file.write(self.get_path(version.number), FORMAT, version)
         (self._versions_dir / _PENDING_FILE).unlink()

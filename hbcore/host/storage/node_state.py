@@ -3,7 +3,7 @@
 STATE/state.json holds the engine's state. STATE/incarnation.json holds pulse's incarnation, a number that increases
 with each start of hbcored. A node that has lost these files starts with an empty state, so it claims no group on the
 basis of stored ownership. A damaged file is reported to the caller, and through the environment to every daemon that
-this hbcored starts. STATE/last-config identifies the configuration that the node has last run.
+this hbcored starts.
 
 `EngineState.to_stored` decides what is stored, including votes, and `hbcore.daemon.state_writer` orders the writes.
 """
@@ -13,7 +13,6 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
-import zlib
 from collections.abc import MutableMapping
 from pathlib import Path
 
@@ -21,12 +20,11 @@ import msgspec
 
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.config import ConfigVersion
 from hbcore.model.effects import StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 1
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
-LAST_CONFIG_FILE = "last-config"
 WRITE_TIMEOUT_S = 2.0  # the longest that a stalled disk may delay startup
 QUARANTINED_ENV = "HBCORE_LOST"  # set by hbcored, which reads the files first, for the daemons that it starts
 
@@ -118,37 +116,6 @@ def save_incarnation(directory: Path, incarnation: int) -> None:
         if atomic_file.read(path, INCARNATION_FORMAT, int) == incarnation:
             return
     atomic_file.write(path, INCARNATION_FORMAT, incarnation, reserve=True)
-
-
-def record_config(directory: Path, config: ClusterConfig) -> threading.Thread:
-    """Record that this node runs `config`, and return the thread that does so. Write errors are ignored."""
-    fingerprint = _compute_fingerprint(config)
-
-    def write() -> None:
-        if _read_fingerprint(directory) != fingerprint:
-            with contextlib.suppress(OSError):  # not `atomic_file`, whose lock would delay the writes of the state
-                (directory / LAST_CONFIG_FILE).write_bytes(fingerprint)
-
-    writer = threading.Thread(target=write, name="last-config", daemon=True)
-    with contextlib.suppress(RuntimeError):  # no thread can be created now
-        writer.start()
-    return writer
-
-
-def has_run_config(directory: Path, config: ClusterConfig) -> bool:
-    """True if `config` is the configuration that this node has last run."""
-    return _read_fingerprint(directory) == _compute_fingerprint(config)
-
-
-def _compute_fingerprint(config: ClusterConfig) -> bytes:
-    respawn = msgspec.json.encode([program.argv[0] for program in config.respawn])  # the digest omits these
-    return b"%08x %08x\n" % (config.digest(), zlib.crc32(respawn))
-
-
-def _read_fingerprint(directory: Path) -> bytes:
-    with contextlib.suppress(OSError), (directory / LAST_CONFIG_FILE).open("rb") as file:
-        return file.read(64)
-    return b""
 
 
 def export_quarantined(files: list[QuarantinedFile], env: MutableMapping[str, str] = os.environ) -> None:

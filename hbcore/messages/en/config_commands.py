@@ -185,12 +185,12 @@ MESSAGES: dict[str, str] = {
     "config-files-applied": "configuration version {version} applied from the edited files",
     "config-helper-failed": "the helper process failed: {error}",
     "alarm-config-diverged": "{node} and {peers} have committed different configurations. Running groups continue, "
-    "but those that differ may not fail over. Run `hbctl config apply --force` on the node with the correct one",
-    "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and starts no group "
-    "that differs. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
+    "but may not fail over. Run `hbctl config apply --force` on the node with the correct one",
+    "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and takes over no "
+    "group. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
     "config history` on the nodes before you replace its files with `hbctl config copy`",
-    "alarm-config-lost": "{node} runs configuration version {version}, and no server with version {newest} is up. "
-    "Groups that differ do not start. Start that server, or continue without its changes: `hbctl config apply --local "
+    "alarm-config-lost": "{node} runs configuration version {version}, and takes over no group. No server with version "
+    "{newest} is up. Start that server, or continue without its changes on another server: `hbctl config apply --local "
     "--force`",
     "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs. Run "
     "`hbctl config apply` or `hbctl config discard` there",

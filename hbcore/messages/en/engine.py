@@ -198,7 +198,7 @@ MESSAGES: dict[str, str] = {
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
-    "why-config-differs": "the nodes do not have the same definition of it yet: see the alarms in `hbctl status`",
+    "why-config-differs": "the nodes do not have the same configuration yet: see the alarms in `hbctl status`",
     "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node: start sbd there",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl config check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl config check`",
@@ -745,6 +745,8 @@ MESSAGES: dict[str, str] = {
     "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
     "{name}. Try again in a few seconds",
     "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
+    "reload-agent-missing": "reload refused: {name} is running, but its agent is missing or unusable. See `hbctl "
+    "config check`, restore the agent, then run `hbctl system reload`",
     "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
     "unusable. See `hbctl config check`, correct the file, then run `hbctl system reload`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",

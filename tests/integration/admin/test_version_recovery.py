@@ -7,6 +7,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
 from hbcore.admin.change import changeset, file_change, staging, version_sync
@@ -19,11 +20,11 @@ from hbcore.admin.new_config import create_files
 from hbcore.agents.lookup import ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.config import ApplyFiles
-from hbcore.api.schema.replication import HaCfChange, ValidateConfigResult
+from hbcore.api.schema.replication import DirectiveEdit, HaCfChange, ValidateConfigResult
 from hbcore.api.schema.status import VersionRef
 from hbcore.cli import hbcored
 from hbcore.daemon.agent_paths import build_agent_paths
-from hbcore.daemon.api.config_worker import SyncRequest
+from hbcore.daemon.api.config_worker import SyncRequest, store_prepared
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore, select_shared
 from hbcore.lvs.config_watcher import LvsConfigWatcher
@@ -84,6 +85,51 @@ def test_fetch_fails_if_only_an_older_version_overtakes_it(
     request = SyncRequest(store.read_committed().ref, SyncStep(SyncAction.FETCH, ConfigVersion(number, 7), "n1"))
     result = version_sync.synchronize(store.config_dir, store.config_dir, request)
     assert (result.failure is not None) is fails
+
+
+def recover(store: VersionStore, version: ConfigVersion, *parents: ConfigVersion) -> ConfigVersion:
+    request = SyncRequest(store.read_committed().ref, SyncStep(SyncAction.RECOVER, version, parents=parents))
+    assert version_sync.synchronize(store.config_dir, store.config_dir, request).failure is None
+    return store.read_committed().ref
+
+
+def test_prepared_copy_is_private_and_is_committed_only_if_it_was_announced(store: VersionStore) -> None:
+    head = store.read_committed()
+    versions = [head.derive({**head.files, "haresources": b"n1 10.0.0.%d/24/lo\n" % n}, 2.0) for n in (2, 3, 4)]
+    for version in versions[:2]:
+        store_prepared(store, version_sync.version_to_api(version, with_files=True))
+    paths = list(store.config_dir.glob(".versions/prepared*"))
+    assert [path.stat().st_mode & 0o777 for path in paths] == [0o600, 0o600]
+    assert recover(store, versions[2].ref) == head.ref
+    assert recover(store, versions[0].ref) == versions[0].ref
+    assert not any(path.exists() for path in paths)
+
+
+def test_prepared_changes_of_ha_cf_that_heartbeats_cannot_tell_apart_are_not_made(store: VersionStore) -> None:
+    head = store.read_committed()
+    version = head.derive(head.files, 2.0)
+    for line in ("deadtime 5", "deadtime 9"):
+        change = HaCfChange(edits=[DirectiveEdit(add=[line])])
+        store_prepared(store, replace(version_sync.version_to_api(version, with_files=True), id=line, ha_cf=change))
+    assert recover(store, version.ref) == version.ref
+    assert store.read_files() == head.files
+
+
+def test_missing_agent_refuses_only_the_change_that_adds_it(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def is_valid(haresources: bytes) -> bool:
+        findings = staging.validate_files(store.config_dir, {**store.read_files(), "haresources": haresources}).findings
+        return all(finding.severity != "error" for finding in findings)
+
+    monkeypatch.setenv("HBCORE_NODE", "n1")
+    head = store.read_committed()
+    assert not is_valid(b"n1 10.0.0.1/24/lo absent\n")
+    (store.config_dir / "haresources").write_text("n1 10.0.0.1/24/lo absent\n")
+    announced = head.derive(store.read_files(), 2.0).ref
+    assert recover(store, announced, head.ref) == announced == load_successor_version()
+    assert is_valid(b"n2 10.0.0.1/24/lo absent\n")
+    assert not is_valid(b"n1 10.0.0.1/24/lo absent unknown\n")
 
 
 def test_new_configuration_replaces_the_history_of_a_deleted_one(store: VersionStore) -> None:

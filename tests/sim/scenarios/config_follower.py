@@ -79,6 +79,7 @@ class SimConfigFollower:
     Attributes:
         history: The stored versions, oldest first.
         files: What the configuration directory contains.
+        prepared: The copy of a version that another server was about to commit.
         peers: The other nodes' followers, by name.
         has_tunnel: False if this node exchanges only heartbeats with its peers.
         reports_divergence: Whether the last poll has found a peer with another history.
@@ -89,6 +90,7 @@ class SimConfigFollower:
         self.history = [SimVersion(files)]
         self.files = files
         self.peers: dict[str, SimConfigFollower] = {}
+        self.prepared: SimVersion | None = None
         self.has_tunnel = True
         self.reports_divergence = False
         self._loaded_files = files
@@ -212,12 +214,17 @@ class SimConfigFollower:
         local, *peers = list_node_versions(engine.state, self.machine.now)
         self.reports_divergence = any(config_sync.are_siblings(local.version, peer.version) for peer in peers)
         steps = config_sync.list_steps(local, peers, len(self.machine.config.nodes))
-        for step in moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now):
+        steps = list(moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now))
+        for step in steps + config_sync.list_recovery_steps(local, peers, engine.state.config_sync.newest):
             if step.version.number > self.head.number and self._take_step(step):
                 self._checker.count(f"version by {step.action}")
                 return
 
     def _take_step(self, step: SyncStep) -> bool:
+        if step.is_announced and self.prepared and self.prepared.ref == step.version and self.commit(self.prepared):
+            return True
+        if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != self.head.ref.digest:
+            return False
         if step.action is SyncAction.FETCH:
             peer = self.peers[step.node]
             if not self.can_reach(peer):

@@ -159,6 +159,7 @@ class EditScenario:
         first, *others = (other for other in reached if other.head.ref in {head.ref for head in replaced})
         first.commit(version)
         for other in others:
+            other.prepared = version if other in self.servers else None
             self.world.schedule(self.rng.duration_ns(0, 300), partial(_deliver, node, other, version))
         return True
 

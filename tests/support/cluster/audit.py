@@ -32,7 +32,6 @@ MAX_LOG_LINES = 400  # per test and node
 KNOWN_STATE_FILES = {
     "state.json",
     "incarnation.json",
-    node_state.LAST_CONFIG_FILE,
     ".state.json.new",
     ".incarnation.json.new",
     ".state.json.old",

@@ -5,15 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.check.promotable import check_promotion
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import ResolvedAgent
-from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.storage.node_state import record_config
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Resource, Severity
 from tests.support.config.invalid_configs import BASE, write_config
 
@@ -63,19 +61,17 @@ def test_unknown_agent_is_judged_by_its_source(source: str, severity: Severity, 
         ("", "respawn root /nonexistent", "respawn-no-program"),
     ],
 )
-def test_changed_package_does_not_keep_a_node_from_starting_with_its_last_configuration(
+def test_changed_package_does_not_keep_a_node_from_starting_with_its_committed_version(
     resource: str, directive: str, code: str, tmp_path: Path
 ) -> None:
     files = {**BASE, "ha.cf": f"bcast lo\nnode node1 node2\n{directive}\n"}
     directory = write_config(tmp_path / "ha.d", {**files, "haresources": f"node1 10.0.0.1/24/lo {resource}\n"})
-    config = load_config(directory, "node1").config
-    assert config is not None
 
-    def judge(*, joining: bool) -> tuple[bool, list[Severity]]:
-        result = run_preflight(directory, "node1", joining=joining, state_dir=tmp_path)
+    def judge(*, joining: bool, is_committed: bool = True) -> tuple[bool, list[Severity]]:
+        committed = VersionStore(directory).read_files() if is_committed else None
+        result = run_preflight(directory, "node1", joining=joining, committed=committed)
         return result.config is not None, [problem.severity for problem in result.problems if problem.code == code]
 
-    record_config(tmp_path, replace(config, respawn=()) if directive else replace(config, groups=())).join()
-    assert judge(joining=True) == (False, [Severity.ERROR]), "a new configuration is still refused"
-    record_config(tmp_path, config).join()
-    assert (judge(joining=True), judge(joining=False)) == ((True, [Severity.WARNING]), (False, [Severity.ERROR]))
+    assert judge(joining=True, is_committed=False) == (False, [Severity.ERROR]), "a new configuration is still refused"
+    assert judge(joining=True) == (True, [Severity.WARNING])
+    assert judge(joining=False)[0] is (not directive)

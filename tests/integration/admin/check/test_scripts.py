@@ -8,7 +8,7 @@ import pytest
 
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.check.scripts import ignores_arguments
-from hbcore.host.storage.node_state import record_config
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import Severity
 from tests.support.config.invalid_configs import BASE, write_config
 
@@ -52,7 +52,6 @@ def test_node_does_not_join_after_its_script_began_to_ignore_its_arguments(tmp_p
     directory = write_config(tmp_path / "ha.d", {**BASE, **files})
     config = run_preflight(directory, "a").config
     assert config is not None
-    record_config(tmp_path, config).join()
     (directory / "resource.d/httpd").write_text("#!/bin/sh\napachectl restart\n")
-    problems = run_preflight(directory, "a", joining=True, state_dir=tmp_path).problems
+    problems = run_preflight(directory, "a", joining=True, committed=VersionStore(directory).read_files()).problems
     assert [problem.code for problem in problems if problem.severity is Severity.ERROR] == ["script-ignores-arguments"]
