@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import event_codes, start_hbcored, until, write_file
+from tests.support.cluster.queries import event_codes, start_hbcored, stop_hbcored, until, write_file
 
 NODES = ("node1", "node2")
 SECOND = "192.168.100.101"
@@ -72,11 +72,6 @@ def refuse(c: Cluster, node: str, line: str) -> str:
     result = c.hbctl(node, *line.split(), "--json", "--yes")
     assert result.code == 1, result
     return str(json.loads(result.out)["error"]["code"])
-
-
-def stop_hbcored(c: Cluster, node: str) -> None:
-    c.kill(node, "pulse", "TERM")
-    until(lambda: not c.pids(node, "hbcore"), 30)
 
 
 @pytest.mark.slow

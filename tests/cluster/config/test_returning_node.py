@@ -17,7 +17,7 @@ from hbcore.model.override import Override
 from tests.support.cluster.database import MANUAL_FAILBACK, PAIR, PAIR_WITH_WITNESS, THREE_NODES, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
-from tests.support.cluster.queries import alarms, start_hbcored, stop_hbcored, until, wait_events_shared, write_file
+from tests.support.cluster.queries import alarms, start_hbcored, stop_hbcored, until, write_file
 
 pytestmark = pytest.mark.slow
 
@@ -36,12 +36,12 @@ def run(c: DatabaseCluster, node: str, command: str) -> None:
 def start_on_node1(c: DatabaseCluster) -> None:
     c.start()
     c.wait_serving("node1")
-    wait_events_shared(c)
+    until(lambda: not any(node["unreachable"] for node in c.status("node1")["nodes"]), 60)
 
 
 def install_app(c: DatabaseCluster, *nodes: str) -> None:
     for node in nodes:
-        write_file(c.directory(node, "config") / "resource.d/app", SERVICE_SCRIPT.replace("proxy", "app"), 0o755)
+        write_file(c.directory(node, "config") / "resource.d/app", SERVICE_SCRIPT, 0o755)
 
 
 def test_standby_without_a_new_agent_prevents_no_reload_change_or_failover() -> None:
@@ -98,18 +98,20 @@ def test_survivor_commits_its_prepared_copy_if_the_committer_is_lost() -> None:
     with DatabaseCluster(PAIR, yaml=YAML) as c, ThreadPoolExecutor(1) as pool:
         start_on_node1(c)
         c.configure("node1", "boot-seconds", 600)
-        c.configure("node1", "fsync-ms", 1000)  # leaves time to cut the tunnel between the two phases
+        c.configure("node2", "fsync-ms", 1500)  # leaves time to hold back the commit on node1
         store = VersionStore(c.directory("node2", "config"))
         pool.submit(c.hbctl, "node1", "resource", "set", "db", "--restarts", "2", "--yes")
         until(lambda: store.read_prepared(2), 60)
-        lock = os.open(store.get_path(2).parent, os.O_RDONLY)
+        lock = os.open(c.directory("node1", "config") / ".versions", os.O_RDONLY)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX)
+            c.configure("node2", "fsync-ms", 0)
+            time.sleep(5)  # for node2's reply
             c.run("node2", "nft", BLOCK_TUNNEL)
-            until(lambda: c.status("node2")["nodes"][0]["config_version"]["number"] == 2, 60)
-            c.power_off("node1")
         finally:
             os.close(lock)
+        until(lambda: node_state.peek(c.directory("node2", "state")).newest_version.number == 2, 60)
+        c.power_off("node1")
         c.wait_serving("node2")
         assert "--restarts" in store.read_committed().command and not store.read_prepared(2)
 

@@ -188,6 +188,12 @@ def start_hbcored(c: Cluster, node: str) -> None:
     assert c.run(node, "sh", "-c", "setsid sh /var/log/boot </dev/null >/dev/null 2>&1 &").code == 0
 
 
+def stop_hbcored(c: Cluster, node: str) -> None:
+    """Shut hbcored down cleanly, and wait until it has exited."""
+    c.kill(node, "pulse", "TERM")
+    until(lambda: not c.pids(node, "hbcore"), 30)
+
+
 def write_file(path: Path, text: str, mode: int = 0o600) -> None:
     """Replace a file atomically by renaming, as an editor does."""
     temporary = path.with_name(f".{path.name}.new")
