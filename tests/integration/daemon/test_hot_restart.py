@@ -28,6 +28,10 @@ class OldDaemon:
         self.engine = Engine(replace(two_node_config(), majority=majority), NAMES[0], StoredState(), 0)
         for resource in self.engine.state.groups["web"].lifecycle.resources:
             resource.state = ResourcePhase.STARTED
+        self.script = folder / "resource.d/httpd"
+        self.script.parent.mkdir()
+        self.script.write_text("#!/bin/sh\n")
+        self.script.chmod(0o755)
         self.hand_over = HandoverCoordinator(self.engine, folder, self.notes.append)
 
 
@@ -41,6 +45,13 @@ def test_pending_request_is_taken_only_once(old: OldDaemon) -> None:
     assert old.hand_over.take_due(0) is None
     old.hand_over.request = ALL_GROUPS
     assert (old.hand_over.take_due(0), old.hand_over.take_due(0)) == ((ALL_GROUPS, None), None)
+
+
+def test_request_is_refused_if_a_running_resource_has_lost_its_agent(old: OldDaemon) -> None:
+    old.script.unlink()
+    old.hand_over.request = ALL_GROUPS
+    due = old.hand_over.take_due(0)
+    assert due and due[1] and due[1].code == "reload-agent-missing"
 
 
 def test_request_is_requeued_if_an_operation_began_meanwhile(old: OldDaemon) -> None:
