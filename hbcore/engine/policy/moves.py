@@ -12,13 +12,11 @@ from msgspec.structs import replace
 from hbcore.engine.groups.group import Group
 from hbcore.engine.operator import pins
 from hbcore.engine.policy import dependents
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.heartbeat import GroupRunState
-
-STOPPED_STATES = frozenset({GroupRunState.STOPPED, GroupRunState.FAILED})
 
 
 def list_concerned(state: EngineState, groups: Sequence[GroupDef]) -> list[str]:

@@ -89,7 +89,7 @@ def test_lost_version_prevents_a_takeover_until_the_operator_gives_it_up() -> No
         start_hbcored(c, "node2")
         until(lambda: "alarm-config-lost" in alarms(c, "node2"), 60)
         assert c.sole_writer() is None
-        run(c, "node2", "config apply --local --force")
+        run(c, "node2", "config apply --local --force --others-stopped")
         c.wait_serving("node2")
         until(lambda: VersionStore(c.directory("node3", "config")).read_committed().number == 3, 60)
 
