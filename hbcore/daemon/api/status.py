@@ -54,7 +54,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_pin
 from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -341,7 +341,9 @@ def _build_group(
         target_state="started" if state.is_wanted(group.name) else "stopped",
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
-        failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        failover_blocker=_find_failover_blocker(state, inputs, group, holder, now_ns)
+        if run_state == "started"
+        else None,
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
         interruption="" if run_state == "started" else interruption.classify(state, group, now_ns),
@@ -410,7 +412,9 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     )
 
 
-def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Message | None:
+def _find_failover_blocker(
+    state: EngineState, inputs: StatusInputs, group: Group, owner: str, now_ns: int
+) -> Message | None:
     """Return why no other node could take the group over if `owner` failed now; None if one could.
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
@@ -418,10 +422,10 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
     """
     name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
-    if all(
-        eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS)
-        for node in standbys
-    ):
+    ignored = CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS
+    if inputs.config.progress.current is not None:  # every change leaves the standbys outdated for a moment
+        ignored |= {Blocker.CONFIG_DIFFERS}
+    if all(eligibility.find_blocker(state, node, group, now_ns, ignored) for node in standbys):
         return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
         survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
