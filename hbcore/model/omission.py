@@ -19,6 +19,11 @@ def encode_version(version: ConfigVersion) -> str:
     return f"{version.number}-{version.digest:08x}"
 
 
+def is_parent(value: str, version: ConfigVersion) -> bool:
+    """True if the value of an OMITTED_OVERRIDE names the version just before `version`."""
+    return value.startswith(f"{version.number - 1}-")
+
+
 def list_omitted(version: ConfigVersion, overrides: Iterable[Override]) -> list[str]:
     """Return the names of the groups that `version` omits."""
     value = encode_version(version)

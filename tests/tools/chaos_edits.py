@@ -354,6 +354,8 @@ class EditRound:
         if method is not Method.COMMAND and not is_acknowledged:
             # A proposal waits for its author, who repeats the interrupted commands.
             retry(lambda: self._load_proposal(edit, method, node))
+        elif not is_acknowledged:
+            retry(lambda: self._end_interrupted_change(node))
         self._await_convergence(allowed, may_diverge=has_competitor)
         if not self.problems and self._is_divergence_reported():
             self._resolve_divergence()
@@ -398,6 +400,16 @@ class EditRound:
         if method is Method.LOCAL and self._run_command(node, "config", "apply", "/etc/ha.d", "--local"):
             return True
         return self._run_command(node, "config", "apply", "/etc/ha.d")
+
+    def _end_interrupted_change(self, node: str) -> bool:
+        """Follow the alarm about a change that has only its first version. Return False until that is settled."""
+        with suppress(OSError, LabError):
+            if self._is_divergence_reported():
+                return True
+            if not any("alarm-change-incomplete" in self._list_alarms(server) for server in self._cluster.servers):
+                return True
+            return self._run_command(node, "config", "apply")
+        return False
 
     def _resolve_divergence(self) -> None:
         """Choose the version of a random server, and wait until all nodes run it."""

@@ -18,7 +18,7 @@ from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import delayed_takeover, eligibility
+from hbcore.engine.policy import delayed_takeover, eligibility, moves
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
@@ -110,6 +110,8 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def release(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
+    if state.is_omitted(group.name):  # it is to start here again
+        return
     if not group.checks.failing:  # such a node defers to healthy ones anyway, and is needed if they fail too
         group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
 
@@ -350,7 +352,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     if (
         not election.unclaimed_since_ns
         or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER)
-        or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group))
+        or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group, now_ns))
     ):
         election.unclaimed_since_ns = now_ns
     if (
@@ -394,18 +396,22 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
         return 0
     if group.exclusive and would_hand_over(state, group, now_ns):
         return DURABLE_CLAIM_TIMEOUT_NS
-    return state.lease.grace_ns if _is_new(state, group) else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+    return (
+        state.lease.grace_ns
+        if _is_new(state, group, now_ns)
+        else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+    )
 
 
-def _is_new(state: EngineState, group: Group) -> bool:
-    """True if no node is known to have owned the group, and it is stopped here."""
-    return state.next_epoch(group) == 1 and group.lifecycle.stopped
+def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is stopped here, and either has had no known owner or was just omitted."""
+    return (state.next_epoch(group) == 1 or moves.was_just_omitted(state, group, now_ns)) and group.lifecycle.stopped
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
     """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
     blocker = eligibility.find_blocker(state, node, group, now_ns)
-    if _is_new(state, group):
+    if _is_new(state, group, now_ns):
         return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
     return blocker == Blocker.PEER_NOT_READY and state.peers[node].report.overrides_digest != state.overrides.digest()
 

@@ -17,6 +17,7 @@ from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.omission import OMITTED_OVERRIDE, is_parent
 
 
 def list_concerned(state: EngineState, groups: Sequence[GroupDef]) -> list[str]:
@@ -81,6 +82,13 @@ def order_steps(
         if not all(map(state.is_omitted, concerned)) and state.has_same_overrides(now_ns):
             version = ConfigVersion(step.version.number, state.config.version.digest)
             yield replace(step, action=SyncAction.OMIT, version=version, omitted=tuple(concerned))
+
+
+def was_just_omitted(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True for one grace period after the second version has redefined the group, unless it has failed since."""
+    if group.in_outage or now_ns - group.configured_ns >= state.lease.grace_ns:
+        return False
+    return is_parent(state.overrides.value(OMITTED_OVERRIDE, group.name), state.config.version)
 
 
 def keep_location(state: EngineState, group: Group, node: str, now_ns: int) -> None:

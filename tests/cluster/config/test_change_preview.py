@@ -111,7 +111,7 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
 
     change("constraint", "add", SECOND, "runs-with", VIP)
     assert SECOND in read_addresses(c, "node1")
-    change("resource", "add", SECOND, "marker", "--on-fail", "ignore")
+    change("resource", "add", SECOND, "marker", "--on-fail", "ignore", "--yes")
     assert (c.directory("node1", "log") / "marker").exists()
     change("resource", "check", "marker", "--run", "touch /var/log/checked")
     until((c.directory("node1", "log") / "checked").exists, 30)

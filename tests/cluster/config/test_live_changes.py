@@ -106,15 +106,17 @@ def test_each_kind_of_setting_changes_in_the_running_processes(c: Cluster) -> No
         assert get_passing_since(c, "carrier") == since
         assert all(len(c.status(node)["fence_devices"]) == 2 and c.status(node)["accepted_risks"] for node in NODES)
 
-        merged = f"node1 {VIP}/24 {SECOND_IP}/24 httpd {MOVED_IP}/24\n"
-        apply_files(c, merged, "")
-        wait_for_answer(c, MOVED_IP)
-        assert not c.status("node1")["checks"]
+    pids = list_pids(c)  # the remaining changes restart the group, but no daemon
+    merged = f"node1 {VIP}/24 {SECOND_IP}/24 httpd {MOVED_IP}/24\n"
+    apply_files(c, merged, "")
+    wait_for_answer(c, MOVED_IP)
+    assert not c.status("node1")["checks"]
 
-        apply_files(c, merged.replace(f" {MOVED_IP}/24", ""), f"groups: {{{VIP}: {{exclusive: true}}}}\n")
-        until(lambda: VIP in c.run("node1", "ip", "address", "show", "permanent").out)
-        assert "hbcore_guard" not in c.run("node1", "nft", "list", "tables").out
-        assert OTHER_IP not in c.run("node1", "ls", "/run/hbcore/output").out
+    apply_files(c, merged.replace(f" {MOVED_IP}/24", ""), f"groups: {{{VIP}: {{exclusive: true}}}}\n")
+    until(lambda: VIP in c.run("node1", "ip", "address", "show", "permanent").out)
+    assert "hbcore_guard" not in c.run("node1", "nft", "list", "tables").out
+    assert OTHER_IP not in c.run("node1", "ls", "/run/hbcore/output").out
+    assert list_pids(c) == pids
 
     (daemon,) = c.pids("node1", "daemon")
     c.kill("node1", "daemon")

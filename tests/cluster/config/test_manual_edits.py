@@ -260,7 +260,7 @@ def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> No
             run(c, node, line)
             assert list_stopped(c, "node1") == list_stopped(c, "node2") == [address]
         run(c, "node1", f"group delete {VIP}")
-        run(c, "node2", "undo 4")
+        run(c, "node2", "undo 6")
         assert (list_stopped(c, "node1"), list_running(c)) == ([VIP], [])
         run(c, "node1", f"group delete {VIP}")
         run(c, "node1", f"group add {VIP}/24 db::new --prefer node1")

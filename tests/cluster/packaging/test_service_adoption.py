@@ -159,7 +159,7 @@ def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation
     until(lambda: not list_unit_alarms(node2), 60)
 
     # The init script hides the failure of the unit's stop command.
-    run_hbctl(node1, f"group edit {NET}.100 --exclusive true")
+    run_hbctl(node1, f"group edit {NET}.100 --exclusive true --yes")
     until(lambda: list_unit_alarms(node2) == {("alarm-unit-enabled", "apache2.service")}, 60)  # it needs no permit
     node1.run(BREAK_APACHE_STOP)
     run_hbctl(node1, f"group move {NET}.100 node2", code=1)

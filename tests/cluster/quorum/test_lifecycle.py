@@ -186,26 +186,28 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command(topolog
 
 
 @every_topology
-def test_rename_with_a_failing_stop_does_not_leave_the_database_stopped(topology: Topology) -> None:
-    """A rename stops the group first. That stop fails, so the owner is fenced and the group must fail over."""
+def test_rename_with_a_failing_stop_completes_after_the_fencing(topology: Topology) -> None:
+    """A rename stops the group first. That stop fails, so the owner is fenced and the command is repeated."""
     with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.configure("node1", "db-stop-fails")
-        c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
+        rename = ("group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
+        assert c.hbctl("node2", *rename).code == 1
+        until(lambda: c.hbctl("node2", *rename).code == 0, 90, interval=3)
         until(lambda: c.starts()[1:], 90)
         time.sleep(LONGEST_TAKEOVER_S)
         assert (c.starts(), c.fence_count()) == (["node1", c.sole_writer()], 1)
 
 
-@pytest.mark.parametrize("group", [VIP, "192.168.100.102"])
-def test_rename_with_a_failing_stop_and_no_fencing_completes_after_a_cleanup(group: str) -> None:
+def test_rename_with_a_failing_stop_and_no_fencing_completes_after_a_cleanup() -> None:
     with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.configure("node1", "db-stop-fails")
         assert c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes").code == 1
         assert c.starts() == ["node1"]
         (c.directory("node1", "log") / "db-stop-fails").unlink()
-        hbctl(c, "node2", "group", "cleanup", group)
+        hbctl(c, "node2", "group", "cleanup", VIP)
+        hbctl(c, "node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24")
         until(lambda: c.starts()[1:] == [c.sole_writer()], 30)
 
 
