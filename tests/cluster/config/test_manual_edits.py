@@ -293,5 +293,5 @@ def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() ->
         for node in NODES:
             write(node, {THIRD: "old", VIP: "new"})
             assert c.hbctl(node, "system", "reload", "--yes").code == 0
-        until(lambda: list_versions(c) == [5, 5], 30)
+        until(lambda: list_versions(c) == [6, 6], 30)
         assert list_stopped(c, "node1") == list_stopped(c, "node2") == [THIRD]
