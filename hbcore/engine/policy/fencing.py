@@ -264,7 +264,7 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if this node could run the group or, for a removed one, a group that waits for its resources."""
     groups = _list_waiting_groups(state, group)
-    ignored = NOT_STOPPED_BLOCKERS | _list_lifted_constraints(state, peer, group, now_ns)
+    ignored = NOT_STOPPED_BLOCKERS | {Blocker.OMITTED} | _list_lifted_constraints(state, peer, group, now_ns)
     return any(not eligibility.find_local_blocker(state, other, now_ns, ignored) for other in groups)
 
 
