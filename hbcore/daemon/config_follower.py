@@ -99,7 +99,10 @@ class ConfigFollower:
             step: Passes events to the engine.
             log: Writes to the event log.
         """
-        self.held_groups = loaded_files.read(runtime_dir).held_groups
+        # A later record belongs to a successor. Committing its files before the handover would make it start over.
+        loaded = loaded_files.read(runtime_dir)
+        self._loaded_digest = loaded.digest
+        self.held_groups = loaded.held_groups
         self.logged_version = logged_version or state.config.version.number
         self._recorded_holds = self.held_groups
         self._state = state
@@ -216,7 +219,7 @@ class ConfigFollower:
                 return
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
-        request = SyncRequest(self._state.config.version, step, load=self._must_load)
+        request = SyncRequest(self._state.config.version, step, load=self._must_load, loaded_digest=self._loaded_digest)
         self._must_load = False
         result = await self._synchronize(request)
         if result.failure is not None and result.failure != attempt.failure:
@@ -246,6 +249,7 @@ class ConfigFollower:
         """Record the state of the files. The committed version must be running, as this may release groups."""
         if edited is None and (self._edited is not None or self.held_groups):
             loaded_files.write(self._runtime_dir, loaded_files.LoadedFiles())
+            self._loaded_digest = ""
         self._edited = edited
         self._status.edit_draft = None if edited is None else edited.draft
         self._status.edit_error = None if edited is None else edited.error

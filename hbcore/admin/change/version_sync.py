@@ -26,7 +26,6 @@ from hbcore.config.load import load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
-from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     ConcurrentChangeError,
@@ -188,7 +187,7 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         configs = _load_versions(store, snapshot, request.running.number) if must_load else []
         return SyncResult(
             configs=configs,
-            edited=_inspect_edits(store, head, snapshot.files, runtime_dir),
+            edited=_inspect_edits(store, head, snapshot.files, request.loaded_digest),
             ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,
             members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
         )
@@ -364,7 +363,7 @@ def _find_ha_cf_error(store: VersionStore, snapshot: StoreSnapshot) -> Message |
 
 
 def _inspect_edits(
-    store: VersionStore, head: StoredVersion, files: FileContents, runtime_dir: Path
+    store: VersionStore, head: StoredVersion, files: FileContents, loaded_digest: str
 ) -> EditedFiles | None:
     if compute_wire_digest(files) == head.ref.digest:
         return None
@@ -372,8 +371,7 @@ def _inspect_edits(
         digest=compute_wire_digest(files),
         draft=parse_draft(files),
         error=commit_checks.check_manual_edit(store, head.files, files),
-        is_loaded=compute_shared_digest(files) == loaded_files.read(runtime_dir).digest
-        or _is_autoreloaded(head, files),
+        is_loaded=compute_shared_digest(files) == loaded_digest or _is_autoreloaded(head, files),
     )
 
 

@@ -47,11 +47,13 @@ class SyncRequest(msgspec.Struct, frozen=True):
         running: The version that the daemon runs.
         step: The step to take first, if any.
         load: Return the configuration even if its version is `running`, because ha.cf may have changed.
+        loaded_digest: The `LoadedFiles.digest` with which the daemon has started.
     """
 
     running: ConfigVersion
     step: SyncStep | None = None
     load: bool = False
+    loaded_digest: str = ""
 
 
 class EditedFiles(msgspec.Struct, frozen=True):

@@ -12,7 +12,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
-from tests.support.cluster.queries import start_hbcored, until, write_file
+from tests.support.cluster.queries import start_hbcored, stop_hbcored, until, write_file
 
 NODES = ("node1", "node2")
 SECOND_VIP = "192.168.100.101"
@@ -45,11 +45,6 @@ def await_setup(c: Cluster, setup: str) -> None:
     until(lambda: not any(entry["edited_files"] for node in NODES for entry in c.status(node)["nodes"]), 30)
 
 
-def stop(c: Cluster, node: str) -> None:
-    c.kill(node, "pulse", "TERM")
-    until(lambda: not c.pids(node, "hbcore"), 30)
-
-
 def restart(c: Cluster) -> None:
     """Request the hot restart that `systemctl restart` performs."""
     for node in NODES:
@@ -58,14 +53,14 @@ def restart(c: Cluster) -> None:
 
 def stop_and_start_both(c: Cluster) -> None:
     for node in reversed(NODES):
-        stop(c, node)
+        stop_hbcored(c, node)
     for node in NODES:
         start_hbcored(c, node)
 
 
 def stop_and_start_in_turn(c: Cluster) -> None:
     for node in NODES:
-        stop(c, node)
+        stop_hbcored(c, node)
         start_hbcored(c, node)
         until(lambda: all(entry["state"] == "online" for name in NODES for entry in c.status(name)["nodes"]), 60)
 
