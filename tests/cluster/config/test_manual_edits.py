@@ -194,7 +194,7 @@ def test_node_with_a_damaged_newest_version_does_not_start_the_previous_one() ->
         until(lambda: list_versions(c) == [1, 1] and c.status("node1")["groups"][0]["state"] == "stopped", 30)
         time.sleep(2)
         assert list_running(c) == []
-        edit(c, "node2", "new")
+        edit(c, "node2", "new # retyped")  # identical files would recover version 2
         run(c, "node2", "config apply --force")
         until(lambda: (list_versions(c), list_running(c)) == ([3, 3], ["node1 new"]), 30)
 
@@ -219,7 +219,7 @@ def test_owner_with_a_damaged_newest_version_does_not_return_to_the_previous_one
         for _ in range(10):
             assert list_running(c) == ["node1 new"]
             time.sleep(0.5)
-        edit(c, "node1", "new")
+        edit(c, "node1", "new # retyped")  # identical files would recover version 2
         run(c, "node1", "config apply --force")
         until(lambda: list_versions(c) == [3, 3] and not list_alarms(c, "node1"), 30)
         assert list_running(c) == ["node1 new"]
