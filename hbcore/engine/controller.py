@@ -191,7 +191,7 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
             return Blocker.ACTIVE_ELSEWHERE
         if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
             return Blocker.UNPROBED
-    if group.phase in UNSTARTED_PHASES and (not group.is_applied or not group.is_cleared):
+    if group.phase in UNSTARTED_PHASES and not group.is_applied:
         return Blocker.CHANGE_PENDING
     return ""
 
@@ -202,9 +202,6 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
-        return
-    if group.phase is GroupPhase.FOUND and reconcile.may_duplicate_address(state, group, now_ns):
-        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.CONFIG_DIFFERS)  # so that another node can start it
         return
     if group.phase is GroupPhase.IDLE and not delayed_takeover.may_begin_start(state, group, now_ns):
         return
@@ -250,7 +247,8 @@ def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
     A group that another node has owned since does not resume, because that node's start and hooks must be superseded.
     """
     has_had_other_owner = any(report.epoch > group.ownership.epoch for report in state.live_reports(group, now_ns))
-    must_wait = group.lifecycle.busy or reconcile.must_delay_resumption(state, group, now_ns)
+    # If none of its resources runs, a newer version delays it as it would a start.
+    must_wait = group.lifecycle.busy or (group.lifecycle.stopped and state.is_outdated)
     if can_start_resources(state, group, now_ns) and not must_wait and not has_had_other_owner:
         group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
@@ -478,7 +476,7 @@ def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> N
 
 
 def _stop_if_removed(state: EngineState, group: Group, now_ns: int) -> None:
-    if group.is_removed and group.phase in STOPPABLE_PHASES and reconcile.may_interrupt(state, group, now_ns):
+    if group.is_removed and group.phase in STOPPABLE_PHASES and not reconcile.is_paused(state, group, now_ns):
         if not group.is_owner:  # a claim that ends later would cancel the stop
             select_policy(state).withdraw_claim(state, group, now_ns)
         reconcile.waive_stops(state, group, now_ns)

@@ -24,7 +24,6 @@ from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import (
-    clearance,
     delayed_takeover,
     dependents,
     eligibility,
@@ -176,7 +175,6 @@ class Engine:
             membership,
             former_macs=stored.own_macs,
             version=version,
-            exclusive_keys=stored.exclusive_keys,
             unverified_replicas=stored.unverified_replicas,
         )
         self.state.overrides.configure(config.groups, config.overrides)
@@ -219,10 +217,9 @@ class Engine:
         records_by_group = {record.definition.name: record for record in records}
         configured = {definition.name: definition for definition in state.config.groups}
         recorded = {name: record.definition for name, record in records_by_group.items()}
-        has_history = bool(stored.groups) or state.config.version.number > 1
         for name, definition in (configured | recorded).items():
             group = state.groups[name] = reconcile.create_group(state, definition)
-            stored_group = stored_groups.get(name) or StoredGroup(name, cleared_ids=() if has_history else None)
+            stored_group = stored_groups.get(name) or StoredGroup(name)
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
             if stored_group.assigned and name not in recorded and not resumed and not state.uses_majority:
@@ -335,8 +332,6 @@ class Engine:
         event_handlers.compare_with_peers(self.state)
         if reconcile.drop_removed_groups(self.state, now_ns):
             self._reset_caches()
-        if self.state.former_exclusive_keys:
-            clearance.forget_former_resources(self.state)
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         effects += replication.advance(self.state, now_ns)
@@ -467,8 +462,7 @@ class Engine:
         state, stored = self.state, self.state.to_stored()
         ownerships = [group.ownership for group in state.groups.values()]
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
-            max(group.election.after_seq, group.maintenance_seq, group.definition_seq)
-            for group in state.groups.values()
+            max(group.election.after_seq, group.maintenance_seq) for group in state.groups.values()
         ]
         # Maintenance, reservations and votes for exclusive groups need the disk, so each report repeats a failed write.
         retry = (
@@ -499,7 +493,7 @@ class Engine:
                 and group.ownership.is_persisted(self._completed_persist_seq, now_ns)
                 and controller.can_start_resources(self.state, group, now_ns)
             )
-            may_probe = not group.donors
+            may_probe = group.lifecycle.has_unprobed and not reconcile.find_awaited_stop(self.state, group)
             if dependents.list_awaited(self.state, group):
                 operations = group.lifecycle.advance_urgent(now_ns, self._operation_seq + 1)
             else:
@@ -578,9 +572,8 @@ class Engine:
             state.peer_base_ips,
             state.cluster_macs,
             neighbours=not self._is_network_verified(group, now_ns),
-            single_attempt=routine and group.is_owner and group.is_cleared,
+            single_attempt=routine and group.is_owner,
             ping_ips=self._overdue_ping_ips(group, now_ns) if active_owner else (),
-            arriving_ips=group.arriving_ips,
         )
         if probe is not None:
             self._probe_seq += 1
@@ -604,14 +597,12 @@ class Engine:
         """Like `_schedule_probe`, for majority mode.
 
         The owner probes to detect address conflicts, and to verify a ping failure. The other nodes probe lost nodes, so
-        that an operator cannot force quorum, or confirm that a node is off, while that node still answers. Every
-        server probes new addresses that a silent peer may have.
+        that an operator cannot force quorum, or confirm that a node is off, while that node still answers.
         """
         state, address_probe = self.state, group.address_probe
         holders = state.silent_holders(group, now_ns) if state.is_enabled(group.name) else []
         lost_peers = holders or forced_quorum.nodes_to_probe(state, group, now_ns)
-        is_awaited = clearance.needs_probe(state, group, now_ns)
-        if not lost_peers and not is_awaited and not (group.is_owner and group.phase is GroupPhase.RUNNING):
+        if not lost_peers and not (group.is_owner and group.phase is GroupPhase.RUNNING):
             address_probe.clear_veto()
             return 0
         ping_ips = () if lost_peers else self._overdue_ping_ips(group, now_ns)
@@ -629,9 +620,8 @@ class Engine:
             tuple(ip for peer in lost_peers for ip in peer.base_ips),
             state.cluster_macs,
             neighbours=False,
-            single_attempt=routine and not lost_peers and group.is_cleared,
+            single_attempt=routine and not lost_peers,
             ping_ips=ping_ips,
-            arriving_ips=group.arriving_ips,
         ):
             self._probe_seq += 1
             out.append(probe)

@@ -25,7 +25,6 @@ from hbcore.model.heartbeat import (
     CheckHealth,
     Connectivity,
     GroupReport,
-    GroupRunState,
     NodeReport,
     max_groups,
 )
@@ -178,20 +177,13 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         replicas_blocked=bool(replication.find_local_blocker(state, group, now_ns)),
         replicas_connected=bool(group.replicas) and all(replica.reported.connected for replica in group.replicas),
         stray=group.lifecycle.is_stray and not group.frozen,
-        unresolved=_is_unresolved(state, group),
+        unresolved=group.phase is GroupPhase.BLOCKED and group.lifecycle.is_precautionary_stop,
         holders_silent=_are_holders_silent(state, group, now_ns),
         stays_up=group.stays_up,
         faulty=bool(group.fault_since_ns),
         reservation_unsaved=delayed_takeover.is_reservation_unsaved(state, group),
         in_outage=group.in_outage,
     )
-
-
-def _is_unresolved(state: EngineState, group: Group) -> bool:
-    """Return `GroupReport.unresolved`. The peers may no longer know the group whose stop has failed."""
-    if group.phase is GroupPhase.BLOCKED:
-        return group.lifecycle.is_precautionary_stop
-    return bool(state.blocked_donors(group)) and group.lifecycle.run_state is GroupRunState.UNKNOWN
 
 
 def _are_holders_silent(state: EngineState, group: Group, now_ns: int) -> bool:

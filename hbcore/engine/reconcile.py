@@ -5,14 +5,15 @@ group through these steps:
 
     stop the obsolete resources -> switch the definition -> probe the new resources -> start what is missing
 
-The probes wait until no other local group has the resources, and the starts until `policy.clearance` allows them.
+Nothing here orders the steps of different nodes. The rules for commits ensure that no resource moves while it runs.
 """
 
 from __future__ import annotations
 
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase
-from hbcore.engine.policy import clearance, dependents, replication
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, AfterStop, GroupPhase
+from hbcore.engine.policy import dependents, replication
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -49,14 +50,15 @@ def configure_groups(state: EngineState, now_ns: int) -> None:
         state.groups[group.name] = group
     replication.share_replicas(state)
     state.constraint_index = ConstraintIndex.from_groups(state.config.groups)
-    clearance.note_exclusive_resources(state)
-    _link_groups(state, now_ns)
+    _link_sharing_groups(state)
+    for group in state.groups.values():
+        if find_awaited_stop(state, group):
+            group.lifecycle.postpone_probes(now_ns)
     dependents.link_groups(state)
 
 
 def _create_added_group(state: EngineState, definition: GroupDef, now_ns: int) -> Group:
     group = create_group(state, definition)
-    group.cleared_ids = ()
     group.lifecycle.since_ns = now_ns
     group.hooks.expect_first_state()
     for peer in state.peers.values():  # an unchanged report is not processed again
@@ -67,23 +69,30 @@ def _create_added_group(state: EngineState, definition: GroupDef, now_ns: int) -
     return group
 
 
-def _link_groups(state: EngineState, now_ns: int) -> None:
-    """Set each group's `sharing_groups` and `donors`."""
+def _link_sharing_groups(state: EngineState) -> None:
     groups = [group for group in state.groups.values() if not group.is_removed]
     services = {group.name: group.configured.services for group in groups}
-    leaving = {name: keys for name, group in state.groups.items() if (keys := list_resource_keys(_list_leaving(group)))}
     for group in groups:
         group.sharing_groups = tuple(
             name for name in services if name != group.name and services[name] & services[group.name]
         )
-        own_keys = list_resource_keys(group.configured.resources)
-        group.donors = tuple(
-            name
-            for name, keys in leaving.items()
-            if name != group.name and (keys & own_keys or (group.awaits_all_servers and state.groups[name].exclusive))
-        )
-        if group.donors:
-            group.lifecycle.postpone_probes(now_ns)
+
+
+def find_awaited_stop(state: EngineState, group: Group) -> Group | None:
+    """Return another local group that must stop resources before this one probes its new ones, or None.
+
+    Only a node that has skipped a version can have one (docs/decisions/0048, rule 9). A changed parameter hides that
+    two resources are the same, so whatever leaves an exclusive group is awaited.
+    """
+    if group.is_removed:
+        return None
+    for other in state.groups.values():
+        if other is group or other.is_applied or other.phase is GroupPhase.IDLE:
+            continue
+        leaving = list_resource_keys(_list_leaving(other))
+        if leaving and (other.exclusive or leaving & list_resource_keys(group.configured.resources)):
+            return other
+    return None
 
 
 def _list_leaving(group: Group) -> list[Resource]:
@@ -106,17 +115,12 @@ def drop_removed_groups(state: EngineState, now_ns: int) -> bool:
 
 
 def _has_ended(state: EngineState, group: Group, now_ns: int) -> bool:
-    if _holds_old_resources(state, group) or group.written_record is not None:
+    if group.phase is not GroupPhase.IDLE or group.hooks.pending or group.written_record is not None:
+        return False
+    if state.maintenance_of(group.name) is not None:
         return False
     run_states = {report.state for report in state.live_reports(group, now_ns)}
     return run_states.isdisjoint((*ACTIVE_STATES, GroupRunState.UNKNOWN))
-
-
-def _holds_old_resources(state: EngineState, group: Group) -> bool:
-    """True if resources that the configuration has taken from the group may run, or be started, as part of it."""
-    if group.is_removed:
-        return group.phase is not GroupPhase.IDLE or group.hooks.pending or state.maintenance_of(group.name) is not None
-    return bool(_list_leaving(group))
 
 
 # -- One group ---------------------------------------------------------------------------------------------------------
@@ -128,17 +132,10 @@ def advance(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: i
     if group.is_removed:
         _wind_down(state, group, now_ns)
         return
-    if group.definition_seq <= state.durable_seq:
-        group.definition_seq = 0
-    clearance.update(state, group, now_ns)
     # A change that has begun is completed, so that the old resources do not start again.
-    if not group.is_current and (lifecycle.has_obsolete or not _is_paused(state, group, now_ns)):
+    if not group.is_current and (lifecycle.has_obsolete or not is_paused(state, group, now_ns)):
         _replace_resources(state, group, policy, now_ns)
-    donors = (state.groups[name] for name in group.donors if name in state.groups)
-    group.donors = tuple(donor.name for donor in donors if _holds_old_resources(state, donor))
-    if group.phase is GroupPhase.FOUND and lifecycle.is_managed and not (group.is_cleared or lifecycle.has_obsolete):
-        lifecycle.defer_stopped_resources()  # as the previous daemon did
-    if lifecycle.has_deferred and not group.donors and group.phase in UNMANAGED_PHASES:
+    if lifecycle.has_deferred and group.phase in UNMANAGED_PHASES and not find_awaited_stop(state, group):
         lifecycle.probe_deferred(now_ns)
         if state.is_witness and not lifecycle.is_managed:
             lifecycle.skip_probe()
@@ -149,55 +146,21 @@ def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
     return group.frozen or state.is_held_for_maintenance(group, now_ns)
 
 
-def _is_paused(state: EngineState, group: Group, now_ns: int) -> bool:
+def is_paused(state: EngineState, group: Group, now_ns: int) -> bool:
     """True in maintenance, and while the running resources may stem from a newer version than the loaded one."""
     return is_frozen(state, group, now_ns) or state.config_sync.damaged_version > state.config.version.number
 
 
-def may_interrupt(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the stops that a change requires may begin. A group that may be serving first waits for the others."""
-    if _is_paused(state, group, now_ns):
-        return False
-    if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running:
-        return True
-    is_in_use = group.lifecycle.is_managed or group.lifecycle.has_started
-    is_active = is_in_use and group.phase in (*ACTIVE_PHASES, GroupPhase.PROBING)
-    return not is_active or clearance.may_stop_obsolete(state, group, now_ns)
-
-
-def may_duplicate_address(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group lacks an address that a change may have given to another group (docs/decisions/0048, rule 12).
-
-    The other nodes do not wait for a silent node before they start such an address, unless its group is exclusive.
-    """
-    if group.exclusive or not group.lifecycle.lacks_address:
-        return False
-    if state.has_definition_mismatch(group) and clearance.is_other_group_changed(state, group, now_ns):
-        return True
-    # A maintenance can delay a loaded change. Once a change has begun, nothing starts from the old definition.
-    return not group.lifecycle.has_obsolete and any(resource.address for resource in _list_leaving(group))
-
-
-def must_delay_resumption(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a suspended group has to wait for a change to be applied.
-
-    If none of its resources runs, a newer version delays it as it would a start (0047, rule 4).
-    """
-    if group.lifecycle.stopped and state.is_outdated:
-        return True
-    return may_duplicate_address(state, group, now_ns)
 
 
 def resume(state: EngineState, group: Group, now_ns: int) -> None:
-    """Let the deferred resources start if they are probed and cleared. The caller has verified the ownership."""
-    if not group.is_applied or not group.is_cleared or group.lifecycle.has_unprobed or _is_paused(state, group, now_ns):
+    """Let the deferred resources start once they are probed. The caller has verified the ownership."""
+    if not group.is_applied or group.lifecycle.has_unprobed or is_paused(state, group, now_ns):
         return
     if any(_is_restarting(state, state.groups[name], now_ns) for name in group.definition.starts_after):
         return
-    if clearance.list_obstacles(state, group, now_ns) or replication.find_local_blocker(state, group, now_ns):
+    if state.nodes_delaying_edit(group, now_ns) or replication.find_local_blocker(state, group, now_ns):
         return
-    if group.address_probe.arriving_ips and group.lifecycle.has_deferred:
-        group.address_probe.restart()  # from now on, a reply for the new addresses is a conflict
     group.lifecycle.start_deferred(now_ns)
 
 
@@ -249,21 +212,17 @@ def _replace_resources(state: EngineState, group: Group, policy: OwnershipPolicy
     if group.phase is GroupPhase.CLAIMING and not lifecycle.has_instance:
         policy.withdraw_claim(state, group, now_ns)
     running = [entry.resource for entry in lifecycle.resources if entry.may_run]
-    # The whole definition decides, because a recovery may have stopped the obsolete resources for a moment.
-    is_interrupting = not lifecycle.has_obsolete and list_stops(group.definition, group.configured)
-    if is_interrupting and not may_interrupt(state, group, now_ns):
-        return
     stops = list_stops(group.definition, group.configured, running)
     lifecycle.mark_obsolete(stops, now_ns, is_restart=causes_restart(group.definition, group.configured))
+    if group.exclusive != group.configured.exclusive and group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
+        # The lease and the votes were given under the other rules, so they must end too.
+        if not group.is_owner:
+            policy.withdraw_claim(state, group, now_ns)
+        lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.CHANGE_PENDING)
     waive_stops(state, group, now_ns)
     if any(entry.is_obsolete and entry.may_run for entry in lifecycle.resources):
         return
-    becomes_exclusive = group.configured.exclusive and not group.exclusive
-    is_active = lifecycle.is_managed or (group.is_owner and group.phase not in UNMANAGED_PHASES)
-    keeps_lease = becomes_exclusive and is_active and not clearance.may_become_exclusive(state, group)
-    group.switch_definition(now_ns, keeps_lease=keeps_lease)
+    group.switch_definition(now_ns)
     replication.share_replicas(state)
-    if becomes_exclusive and not keeps_lease and state.uses_majority:
-        group.definition_seq = state.next_persist_seq
     if group.phase is GroupPhase.FOUND:
         lifecycle.return_to_idle_or_found(now_ns)

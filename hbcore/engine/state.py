@@ -193,8 +193,6 @@ class EngineState:
         durable_seq: Sequence number of the last state write that succeeded.
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
-        exclusive_keys: The `list_resource_keys` of the exclusive groups.
-        former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
         damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
             it is set only in the copy of the state from which a preview is made.
@@ -222,8 +220,6 @@ class EngineState:
     durable_seq: int = 0
     failed_seq: int = 0
     alarm_flags: int = 0
-    exclusive_keys: tuple[int, ...] = ()
-    former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
     damped_on_peers: tuple[str, ...] = ()
     placement_cache: PlacementCache | None = None
@@ -416,13 +412,23 @@ class EngineState:
 
         The node that it votes for is not considered. Heartbeats carry the result as `GroupReport.located`.
         """
-        if not group.is_located or not group.is_cleared:
+        if not group.is_located:
             return False
         return set(self.nodes_not_stopped(group, now_ns)) <= {group.election.vote}
 
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
         return [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)] if group.exclusive else []
+
+    def nodes_delaying_edit(self, group: Group, now_ns: int) -> list[str]:
+        """Return the nodes that keep the owner of an exclusive group from starting the services that an edit adds.
+
+        They are the same as for any start (docs/decisions/0030). In a pair, the ownership accounts for a silent peer.
+        """
+        if not any(entry.deferral and entry.resource.is_service for entry in group.lifecycle.resources):
+            return []
+        live_peers = self.live_peers(now_ns)
+        return [node for node in self.nodes_not_stopped(group, now_ns) if self.uses_majority or node in live_peers]
 
     def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
         """Return the peer's incarnation (its run of hbcored) to record when the peer is confirmed to be off.
@@ -466,11 +472,6 @@ class EngineState:
         """Return the nodes, possibly including this one, that have given up stopping the group."""
         peers = [node for node, report in self.peer_reports(group).items() if report.is_blocked]
         return [self.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
-
-    def blocked_donors(self, group: Group) -> list[Group]:
-        """Return the removed, exclusive groups for which `group` waits on this node, and whose stop has failed."""
-        donors = (self.groups[name] for name in group.donors if name in self.groups)
-        return [donor for donor in donors if donor.is_removed and donor.exclusive and donor.phase is GroupPhase.BLOCKED]
 
     def has_failed_earlier(self, node: str, group: Group) -> bool:
         """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.
@@ -819,7 +820,6 @@ class EngineState:
                 confirmation.by_device,
                 self.membership.may_start_alone,
             )
-        keys = self.exclusive_keys + self.former_exclusive_keys
         return StoredState(
             groups,
             self.overrides.all(),
@@ -827,7 +827,6 @@ class EngineState:
             self.peer_base_ips,
             macs,
             peer_off,
-            keys,
             self.known_timers,
             self.unverified_replicas,
             self.config_sync.newest,

@@ -103,18 +103,16 @@ class StoredGroup(Struct, frozen=True):
     failed: bool = False  # see GroupLifecycle.failed
     failbacks: tuple[int, ...] = ()  # Unix times, in seconds, of failbacks after an unplanned loss
     manual_failback: bool = False  # failback was too frequent and now requires the operator
-    cleared_ids: tuple[int, ...] | None = None  # see Group.cleared_ids; None stands for all resources
     vote: str = ""  # the node voted for; stored for exclusive groups, whose votes must survive a restart
     vote_incarnation: int = 0  # the incarnation of that node which received the vote
     failed_earlier: bool = False  # see GroupLifecycle.failed_earlier
-    is_located: bool = False  # see Group.is_located; ignored after a restart of hbcored
+    located_services: int | None = None  # `hash_services` if Group.is_located; ignored after a restart of hbcored
     hook_state: str = ""  # see GroupHooks.state; ignored after a restart of hbcored, like the next field
     failed_hooks: tuple[HookEvent, ...] = ()
     frozen: bool = False  # see Group.frozen
     peer_protected: bool = False  # see Replica.peer_protected; survives a restart of hbcored only with the next field
     replicas_disconnected: bool = False  # every replica was UpToDate, and had no connection
     failed_before_restart: bool = False  # see GroupLifecycle; ignored after another restart of hbcored
-    added_keys: tuple[int, ...] = ()  # see Group.added_keys
 
 
 class StoredConfirmation(Struct, frozen=True):
@@ -139,7 +137,6 @@ class StoredState(Struct, frozen=True):
     peer_base_ips: tuple[str, ...] = ()
     own_macs: tuple[bytes, ...] = ()  # newest first; includes interfaces that no longer exist
     peer_off: StoredConfirmation | None = None
-    exclusive_keys: tuple[int, ...] = ()  # see EngineState.exclusive_keys; includes the former ones
     known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
     newest_version: ConfigVersion = ConfigVersion()  # see ConfigSync.newest

@@ -90,10 +90,8 @@ def _list_from(resources: Sequence[Resource], tail: Sequence[Resource]) -> Seque
 
 
 def must_replace_addresses(old: GroupDef, new: GroupDef) -> bool:
-    """True if the group's addresses need a lifetime or a gate that they can get only when they are added."""
-    if new.exclusive:
-        return False
-    return old.exclusive or (old.guard, old.is_director) != (new.guard, new.is_director)
+    """True if the group's addresses need another gate, which they can get only when they are added."""
+    return not new.exclusive and (old.guard, old.is_director) != (new.guard, new.is_director)
 
 
 def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] | None = None) -> list[Resource]:
@@ -105,7 +103,7 @@ def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] 
         running: The resources of `old` that may be running; by default, all.
     """
     running = old.resources if running is None else running
-    if new is None:
+    if new is None or new.exclusive != old.exclusive:
         return list(running)
     obsolete = _list_obsolete(running, new.resources)
     replaces_addresses = must_replace_addresses(old, new)
@@ -132,9 +130,9 @@ def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
     return identities[0] == identities[1] and old.exclusive == new.exclusive and not must_replace_addresses(old, new)
 
 
-def list_resource_ids(group: GroupDef) -> tuple[int, ...]:
-    """Return a number for each resource, which changes with its identity and with the group's `exclusive`."""
-    return tuple(_hash((resource.identity, group.exclusive)) for resource in group.resources)
+def hash_services(group: GroupDef) -> int:
+    """Return a number that changes with the group's services, their parameters and its `exclusive`."""
+    return _hash(([resource.identity for resource in group.resources if resource.is_service], group.exclusive))
 
 
 def list_resource_keys(resources: Iterable[Resource]) -> set[int]:

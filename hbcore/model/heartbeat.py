@@ -168,8 +168,7 @@ class GroupReport(Struct, frozen=True):
         replicas_blocked: The sender must not promote one of its DRBD replicas, and is therefore not `ready`.
         replicas_connected: The group has DRBD resources, and all are connected on the sender.
         stray: Resources run on the sender, but the cluster has neither started nor adopted any of them.
-        unresolved: The state remains UNKNOWN because a stop has failed: one that followed a failed probe, or one in
-            a removed, exclusive group that may have the same resources.
+        unresolved: The state remains UNKNOWN because the stop that followed a failed probe has failed too.
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
         faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.

@@ -15,7 +15,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, delayed_takeover, dependents, eligibility, influence, maintenance
+from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -161,14 +161,13 @@ def explain_missing_replica(state: EngineState, group: Group, inputs: StatusInpu
 
 def explain_pending_change(state: EngineState, group: Group, now_ns: int) -> list[Message]:
     """Return the message that says what a change of the group is waiting for, if it waits."""
-    if group.donors:
-        holder = state.groups.get(group.donors[0], group).definition.display_name
-        return [make_message("why-resource-held", holder=holder, node=state.node_name)]
+    if group.lifecycle.has_unprobed and (holder := reconcile.find_awaited_stop(state, group)):
+        return [make_message("why-resource-held", holder=holder.definition.display_name, node=state.node_name)]
     if (group.is_removed or not group.is_current) and reconcile.is_frozen(state, group, now_ns):
         return [make_message("why-change-frozen")]
     if group.is_removed:
         return [make_message("why-group-removed")]
-    if not group.is_cleared and (nodes := clearance.list_awaited_nodes(state, group, now_ns)):
+    if nodes := state.nodes_delaying_edit(group, now_ns):
         return [make_message("why-change-awaits-nodes", nodes=abbreviate_names(nodes))]
     return []
 
@@ -194,7 +193,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             return [make_message("why-stop-fails", **args), stopping]
         return [stopping, *_explain_awaited_dependents(state, group)]
     pending = [*_explain_awaited_dependents(state, group), *explain_pending_change(state, group, now_ns)]
-    if group.donors or group.is_removed:
+    if group.is_removed:
         return pending
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
     pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []

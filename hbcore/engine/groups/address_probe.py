@@ -6,8 +6,6 @@ for an address, it vetoes a takeover until the address has been silent for a ful
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from msgspec import Struct, field
 
 from hbcore.engine.policy.two_node_table import VipStatus
@@ -59,17 +57,11 @@ class AddressProbe(Struct):
     neighbour_since_ns: int = 0  # start of the latest series of such rounds
     peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
     ping_ips: tuple[str, ...] = field(default=())  # the ping target's addresses probed in the latest round
-    arriving_ips: tuple[str, ...] = ()  # `Group.arriving_ips` in the latest round
-    unanswered_ips: tuple[str, ...] = ()  # the addresses of the last round for which no peer answered, arriving or not
 
     @property
     def due_ns(self) -> int:
         """The earliest time at which the next round may start."""
         return max(self.next_round_ns, self.requested_ns + ROUND_TIMEOUT_NS if self.pending_id else 0)
-
-    @property
-    def _probed_ips(self) -> tuple[str, ...]:
-        return *self.ips, *(ip for ip in self.arriving_ips if ip not in self.ips)
 
     def request_round(
         self,
@@ -83,7 +75,6 @@ class AddressProbe(Struct):
         neighbours: bool,
         single_attempt: bool,
         ping_ips: tuple[str, ...] = (),
-        arriving_ips: tuple[str, ...] = (),
     ) -> SendProbe | None:
         """Start a probe round and return its effect; None if no round is due or there is no interface.
 
@@ -98,15 +89,12 @@ class AddressProbe(Struct):
             single_attempt: Send one request instead of three. For routine rounds, where no reply is expected and the
                 next round would catch a missed one.
             ping_ips: Also probed, to tell a ping target that drops ICMP from one that is unreachable.
-            arriving_ips: The addresses for which a peer's reply says nothing about the ownership of the group.
-                They are probed even if the group's active definition does not have them yet.
         """
         if not device or now_ns < self.due_ns:
             return None
         self.pending_id, self.requested_ns, self.peer_base_ips = probe_id, now_ns, peer_base_ips
         self.ping_ips = ping_ips
-        self.arriving_ips = arriving_ips
-        targets = (*self._probed_ips, *peer_base_ips, *ping_ips)
+        targets = (*self.ips, *peer_base_ips, *ping_ips)
         return SendProbe(probe_id, device, source, targets, macs, neighbours, 1 if single_attempt else 3)
 
     def record_round(
@@ -128,19 +116,13 @@ class AddressProbe(Struct):
             expected: The peer was heard and ran the group throughout the round, so it should have answered.
         """
         self.pending_id = 0
-        probed_ips = self._probed_ips
-        replies = [reply for reply in event.replies if reply.ip in probed_ips and reply.mac not in own_macs]
+        replies = [reply for reply in event.replies if reply.ip in self.ips and reply.mac not in own_macs]
         # An unconfirmed reply with the peer's MAC address may come from a switch's cache. Until the peer's MAC
         # addresses are known, any reply may be from the peer.
         peer_replies = [
             reply for reply in replies if not cluster_macs or (reply.mac in cluster_macs and reply.confirmed)
         ]
-        peer_ips = {reply.ip for reply in peer_replies}
-        self.unanswered_ips = tuple(ip for ip in probed_ips if ip not in peer_ips)
-        peer_replies = [reply for reply in peer_replies if reply.ip not in self.arriving_ips]
-        foreign_replies = [
-            reply for reply in replies if reply.ip in self.ips and cluster_macs and reply.mac not in cluster_macs
-        ]
+        foreign_replies = [reply for reply in replies if cluster_macs and reply.mac not in cluster_macs]
         self.peer_host_answered = any(
             reply.ip in self.peer_base_ips and (not cluster_macs or reply.mac in cluster_macs)
             for reply in event.replies
@@ -154,7 +136,7 @@ class AddressProbe(Struct):
             self.neighbour_seen_ns = event.started_ns
         if any(reply.ip in self.ping_ips for reply in event.replies):
             self.ping_target_seen_ns = event.started_ns
-        peer_silent = not peer_ips and not self.peer_host_answered
+        peer_silent = not peer_replies and not self.peer_host_answered
         self.peer_silent_since_ns = (self.peer_silent_since_ns or event.started_ns) if peer_silent else 0
         self.expected_rounds += expected
         self._record_peer_answers(event, peer_replies, veto)
@@ -244,17 +226,13 @@ class AddressProbe(Struct):
         """True if the last completed round is recent enough to base a decision on."""
         return self.round_end_ns > 0 and now_ns - self.round_end_ns <= FRESH_ROUNDS * ROUND_NS
 
-    def are_unanswered(self, ips: Iterable[str], now_ns: int) -> bool:
-        """True if a recent round has probed all these addresses, and no peer has answered for any of them."""
-        return self.is_fresh(now_ns) and all(ip in self.unanswered_ips for ip in ips)
-
     def address_status(self, now_ns: int) -> VipStatus:
         """Return whether the group's addresses are free, or in use by the peer or by a host outside the cluster.
 
         This is an input of the two-node decision table. A confirmed conflict with an outside host yields FREE: the
         takeover then proceeds with an alarm (row S9).
         """
-        if all(ip in self.arriving_ips for ip in self.ips):  # the group has no address of its own
+        if not self.ips:
             return VipStatus.NONE
         if self.vetoed:
             return VipStatus.PEER

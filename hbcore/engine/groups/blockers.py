@@ -46,7 +46,7 @@ class Blocker(StrEnum):
     UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
-    CHANGE_PENDING = "change-pending"  # its new resources may still be running under an older configuration
+    CHANGE_PENDING = "change-pending"  # a change of its resources has yet to be applied on this node
     FENCING = "being-fenced"  # a fence command for the node may have been sent, and its result is not known yet
     STILL_ANSWERS = "still-answers"  # a node that an operator confirmed off answers for the group's address
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet

@@ -19,10 +19,10 @@ from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.replicas import Replica
 from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, Operation, ResourcePhase, ResourceState
 from hbcore.engine.groups.vote import ElectionState
-from hbcore.model.config import SECOND, CheckDef, GroupDef, Hook, Resource, SourceLocation
+from hbcore.model.config import SECOND, CheckDef, GroupDef, Hook, SourceLocation
 from hbcore.model.effects import GroupRecord, StoredGroup
 from hbcore.model.events import RUNNING_OUTCOMES, CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
-from hbcore.model.group_change import has_same_resources, list_resource_ids, must_replace_addresses
+from hbcore.model.group_change import has_same_resources, hash_services, must_replace_addresses
 from hbcore.model.heartbeat import GroupRunState, OwnershipState, compute_group_id
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
@@ -91,19 +91,13 @@ class Group:
     written_record: GroupRecord | None = None  # the last `WriteRecord`, unless that erased the record
     sharing_groups: tuple[str, ...] = ()  # the other groups that are configured with one of its services
     primaries: tuple[str, ...] = ()  # the groups before which it stops (hbcore.engine.policy.dependents)
-    # Changes of the configuration (hbcore.engine.reconcile and hbcore.engine.policy.clearance).
+    # Changes of the configuration (hbcore.engine.reconcile).
     configured_ns: int = 0  # when the configuration was last loaded
     is_removed: bool = False  # the configuration no longer has the group
-    donors: tuple[str, ...] = ()  # the local groups that must stop resources before this one's new ones are probed
-    resource_ids: tuple[int, ...] = ()  # `list_resource_ids` of `configured`
-    cleared_ids: tuple[int, ...] = ()  # those of them that no node can be running under an older configuration
-    needs_all_servers: bool = False  # the others are or were exclusive, so a silent server keeps them from starting
-    added_keys: tuple[int, ...] = ()  # keys of the uncleared addresses that were not exclusive before they were added
-    definition_seq: int = 0  # the pending state write that stores the vote of a group that has become exclusive
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
-        """Create a group whose resources are cleared, and have not been probed yet."""
+        """Create a group whose resources have not been probed yet."""
         log = GroupLog(definition.name)
         group = cls(
             definition,
@@ -116,13 +110,14 @@ class Group:
             AddressProbe((), deadtime_ns),
         )
         group.configure(definition, 0)
-        group.grant_clearance()
         return group
 
     # -- Definitions ---------------------------------------------------------------------------------------------------
 
     def configure(self, definition: GroupDef, now_ns: int) -> None:
         """Note a committed definition, and apply all of it that needs no operation."""
+        if hash_services(definition) != hash_services(self.configured):
+            self.is_located = False
         self.configured = strip_check_locations(definition)
         self.digest = definition.digest()
         self.configured_ns = now_ns
@@ -130,9 +125,6 @@ class Group:
             for entry in self.lifecycle.resources:
                 entry.postpone_probe(now_ns)
         self.is_removed = False
-        self.resource_ids = list_resource_ids(definition)
-        cleared_ids = set(self.cleared_ids)
-        self.cleared_ids = tuple(number for number in self.resource_ids if number in cleared_ids)
         self.hooks.use_definitions(definition.hooks)
         if has_same_resources(self.definition, definition):
             self._use_definition(self.configured, now_ns)
@@ -146,17 +138,13 @@ class Group:
         )
         self._use_definition(self.configured, now_ns)
         self.is_removed = True
-        self.sharing_groups = self.donors = ()
-        self.resource_ids = self.cleared_ids = self.added_keys = ()
+        self.sharing_groups = ()
 
-    def switch_definition(self, now_ns: int, *, keeps_lease: bool) -> None:
-        """Use the configured resources. With `keeps_lease`, the group stays non-exclusive for now."""
-        definition = self.configured
-        if keeps_lease:
-            definition = replace(definition, exclusive=False, guard=self.definition.guard)
-        if not keeps_lease and must_replace_addresses(self.definition, definition) and self.lifecycle.opened_ns:
+    def switch_definition(self, now_ns: int) -> None:
+        """Use the configured resources. The obsolete ones must have stopped."""
+        if must_replace_addresses(self.definition, self.configured) and self.lifecycle.opened_ns:
             self.lifecycle.opened_ns = now_ns  # a new lease, with new gates and without a grace period
-        self._use_definition(definition, now_ns)
+        self._use_definition(self.configured, now_ns)
 
     def _use_definition(self, definition: GroupDef, now_ns: int) -> None:
         """Make `definition` the active one. Unchanged resources, checks and replicas keep their state.
@@ -177,39 +165,6 @@ class Group:
         if ips != self.address_probe.ips:
             self.address_probe = AddressProbe(ips, self.deadtime_ns)
 
-    def grant_clearance(self) -> None:
-        self.cleared_ids = self.resource_ids
-        self.added_keys = ()
-
-    @property
-    def is_cleared(self) -> bool:
-        return self.cleared_ids == self.resource_ids
-
-    @property
-    def uncleared_ips(self) -> tuple[str, ...]:
-        if self.is_cleared:
-            return ()
-        return tuple(resource.address.ip for resource in self.uncleared_resources if resource.address)
-
-    @property
-    def arriving_ips(self) -> tuple[str, ...]:
-        """The addresses that wait to join the group while it runs here. A peer may have them in their old group."""
-        if self.is_cleared or not self.lifecycle.is_managed:
-            return ()
-        joined = (entry.resource.address for entry in self.lifecycle.resources if not entry.deferral)
-        joined_ips = {address.ip for address in joined if address}
-        return tuple(ip for ip in self.uncleared_ips if ip not in joined_ips)
-
-    @property
-    def awaits_all_servers(self) -> bool:
-        """True while new resources that need exclusion are not cleared."""
-        return self.needs_all_servers and not self.is_cleared
-
-    @property
-    def uncleared_resources(self) -> list[Resource]:
-        pairs = zip(self.configured.resources, self.resource_ids, strict=False)
-        return [resource for resource, number in pairs if number not in self.cleared_ids]
-
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
         """The definitions under which the group may run on this node, the active one first."""
@@ -222,13 +177,13 @@ class Group:
 
     @property
     def is_applied(self) -> bool:
-        """True if no older definition, of this group or another, can affect its resources on this node."""
-        return self.is_current and not (self.is_removed or self.donors or self.definition_seq)
+        """True if the configuration has the group, and its obsolete resources have stopped on this node."""
+        return self.is_current and not self.is_removed
 
     @property
     def is_reconciling(self) -> bool:
         """True until nothing remains of a change but ordinary probes and starts."""
-        return not self.is_applied or not self.is_cleared or self.lifecycle.has_deferred
+        return not self.is_applied or self.lifecycle.has_deferred
 
     @property
     def stays_up(self) -> bool:
@@ -321,12 +276,10 @@ class Group:
             self.lifecycle.failed,
             failback.history_s,
             failback.manual,
-            self.cleared_ids,
             (self.election.vote or self.election.unlisted_node) if self.exclusive else "",
             self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
-            self.is_located,
-            added_keys=self.added_keys,
+            hash_services(self.configured) if self.is_located else None,
             hook_state=self.hooks.stored_state,
             failed_hooks=self.hooks.failed,
             frozen=self.frozen,
@@ -358,9 +311,6 @@ class Group:
         """
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
-        self.added_keys = stored.added_keys
-        if stored.cleared_ids is not None:
-            self.cleared_ids = stored.cleared_ids
         if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_before_restart = stored.failed_before_restart if resumed else stored.failed
@@ -379,7 +329,7 @@ class Group:
             self.lifecycle.enter_phase(GroupPhase.MAINTENANCE, 0)
         if resumed:
             self.lifecycle.failed = stored.failed
-            self.is_located = stored.is_located
+            self.is_located = stored.located_services == hash_services(self.configured)
 
     # -- Events --------------------------------------------------------------------------------------------------------
 

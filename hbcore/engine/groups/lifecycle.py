@@ -251,10 +251,6 @@ class GroupLifecycle:
             if entry.state is ResourcePhase.UNKNOWN and entry.record is None:
                 entry.postpone_probe(now_ns)
 
-    def defer_stopped_resources(self) -> None:
-        for entry in self._stopped_resources:
-            entry.deferral = entry.deferral or Deferral.WAITING
-
     def probe_deferred(self, now_ns: int) -> None:
         """End the deferral in a group that this node does not run, and probe the new resources."""
         for entry in self.resources:
@@ -309,11 +305,6 @@ class GroupLifecycle:
         """True if all but the deferred resources are known to run, so that starting the group would start nothing."""
         startable = self._startable
         return bool(startable) and all(entry.is_started for entry in startable)
-
-    @property
-    def lacks_address(self) -> bool:
-        """True if one of the addresses is neither started nor deferred."""
-        return any(entry.resource.address and not entry.is_started for entry in self._startable)
 
     @property
     def records(self) -> tuple[ResourceRecord, ...]:

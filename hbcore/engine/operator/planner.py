@@ -171,8 +171,6 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
             _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
-            for donor in state.blocked_donors(group):  # the operator has not vouched for its resources
-                _clear_failures(donor, now_ns, confirms_stop=False)
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
@@ -876,7 +874,7 @@ def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> Co
     steps = []
     reports = state.peer_reports(group)
     has_failures = any(entry.failures for entry in group.lifecycle.resources)
-    if has_failures or _has_failed_locally(group) or group.hooks.failed or state.blocked_donors(group):
+    if has_failures or _has_failed_locally(group) or group.hooks.failed:
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
         if report.failed or report.is_blocked:

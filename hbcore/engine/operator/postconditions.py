@@ -295,7 +295,7 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
     for node, report in state.peer_reports(group).items():
         if report.unresolved and node in states and _has_overrides(state, state.peers[node]):
             states[node] = GroupRunState.BLOCKED
-    if group.phase is GroupPhase.BLOCKED or state.blocked_donors(group):
+    if group.phase is GroupPhase.BLOCKED:
         states[state.node_name] = GroupRunState.BLOCKED
     yield from _find_failed_stops(state, group, states)
     stable_states = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES

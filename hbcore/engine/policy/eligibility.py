@@ -222,8 +222,7 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
                 yield Blocker.STILL_ANSWERS
             elif group.environment.device and not group.address_probe.next_round_ns:
                 yield Blocker.HOST_NOT_INSPECTED  # the first probe, as after a reload, has not ended
-    # In two-node mode, the claim is what accounts for a silent peer.
-    is_pending = not group.is_applied or (state.uses_majority and not group.is_cleared)
+    is_pending = not group.is_applied or (group.phase is GroupPhase.IDLE and group.lifecycle.has_unprobed)
     if is_pending and group.lifecycle.stopped:
         yield Blocker.CHANGE_PENDING
 

@@ -25,7 +25,7 @@ from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import clearance, eligibility, influence, replication
+from hbcore.engine.policy import eligibility, influence, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
 from hbcore.engine.state import (
@@ -221,7 +221,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     cause = causes[0][1]
     turn_ns = attempt.due_since_ns
     if state.uses_majority:
-        waiting = [other for group, _ in causes for other in _list_waiting_groups(state, group)]
+        waiting = [group for group, _ in causes]
         turn_ns += _turn_delay_ns(state, peer, waiting, now_ns)
     elif cause is FenceCause.REPLICA and not peer.left:
         # DRBD may have noticed late, but the peer's head start began with its silence.
@@ -238,8 +238,7 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
     """Return why the peer keeps a group that needs fencing from running, provided that this node could run it."""
-    needs_proof = state.needs_off_proof(group) or group.awaits_all_servers
-    if not needs_proof or state.maintenance_of(group.name) is not None:
+    if not state.needs_off_proof(group) or state.maintenance_of(group.name) is not None:
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
@@ -262,10 +261,9 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 
 
 def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if this node could run the group or, for a removed one, a group that waits for its resources."""
-    groups = _list_waiting_groups(state, group)
+    """True if this node could run the group once the peer is fenced."""
     ignored = NOT_STOPPED_BLOCKERS | {Blocker.OMITTED} | _list_lifted_constraints(state, peer, group, now_ns)
-    return any(not eligibility.find_local_blocker(state, other, now_ns, ignored) for other in groups)
+    return not eligibility.find_local_blocker(state, group, now_ns, ignored)
 
 
 def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> set[Blocker]:
@@ -284,20 +282,10 @@ def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, n
     return set()
 
 
-def _list_waiting_groups(state: EngineState, group: Group) -> list[Group]:
-    """Return the groups that can start once `group` is known to have stopped."""
-    if group.is_removed:
-        return [other for other in state.groups.values() if other.awaits_all_servers]
-    return [group]
-
-
 def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the peer has failed to stop the group, and fencing it would let this node run the group."""
     report = peer.group_report(group.wire_id)
-    if report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
-        return False
-    # An edit may have made the group non-exclusive here, while the peer still runs the exclusive definition.
-    if not group.exclusive and peer.name not in clearance.list_obstacles(state, group, now_ns):
+    if not group.exclusive or report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
         return False
     if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
         return False
@@ -319,7 +307,7 @@ def _would_fail_again(group: Group, uptime_ns: int) -> bool:
 def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if only nodes that must be fenced, and can all be spared, keep this node from starting the group."""
     is_unstarted = group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running
-    if not is_unstarted and not (group.is_owner and clearance.list_obstacles(state, group, now_ns)):
+    if not is_unstarted and not (group.is_owner and state.nodes_delaying_edit(group, now_ns)):
         return False
     blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
     if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
@@ -353,14 +341,11 @@ def _can_replace(state: EngineState, node: str, successors: list[str], now_ns: i
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
-    if contact is PeerState.LOST and peer.name in clearance.list_nodes_to_fence(state, group, now_ns):
-        return True
-    if not state.needs_off_proof(group) or contact is PeerState.NEVER_SEEN:
-        return False
-    if off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+    if contact is PeerState.NEVER_SEEN or off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         return False
     is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
-    if group.is_owner and not is_vetoed:
+    delays_edit = contact is PeerState.LOST and peer.name in state.nodes_delaying_edit(group, now_ns)
+    if group.is_owner and not is_vetoed and not delays_edit:
         return False
     report = peer.group_report(group.wire_id)
     if contact is not PeerState.LOST and not is_vetoed and (report is None or report.state not in ACTIVE_STATES):

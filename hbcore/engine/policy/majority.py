@@ -334,11 +334,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "votes"
         return
     group.decision = "free"
-    available = _count_fresh_votes(state, group, NOBODY, now_ns)
-    if group.configured.exclusive and group.phase is GroupPhase.FOUND:
-        # The group is becoming exclusive. Peers on which it already is vote for the node that runs it, unasked.
-        available = _count_attainable_votes(state, group, now_ns)
-    if available < state.majority:
+    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return

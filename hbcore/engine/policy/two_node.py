@@ -386,8 +386,6 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         group.decision,
     )
     group.record_takeover(state.peer.name)
-    if group.exclusive and inputs.peer is PeerState.LOST:  # the evidence concerns the peer, whichever groups it has
-        group.grant_clearance()
     if group.address_probe.foreign_macs:
         group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
 

@@ -158,7 +158,7 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     EngineState: _field_spec(
         constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
-        " alarm_flags exclusive_keys former_exclusive_keys unverified_replicas damped_on_peers placement_cache",
+        " alarm_flags unverified_replicas damped_on_peers placement_cache",
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
@@ -215,8 +215,7 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
-        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq"
-        " added_keys",
+        " sharing_groups is_removed",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={
@@ -321,7 +320,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     AddressProbe: _field_spec(
-        constant="ips deadtime_ns arriving_ips",
+        constant="ips deadtime_ns",
         verbatim="vetoed",
         ages={"peer_host_seen_ns": DEAD_TICKS + 1, "neighbour_seen_ns": LEASE_TICKS + 1},
         custom="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
@@ -333,7 +332,6 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_since_ns": int,
             "foreign_rounds": int,
             "foreign_macs": tuple,
-            "unanswered_ips": tuple,
             "peer_macs": tuple,
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,

@@ -6,7 +6,6 @@ The real engine and pulse run in the simulator. The tests judge by the agents' o
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from unittest import mock
 
 import pytest
@@ -31,6 +30,7 @@ from hbcore.model.config import (
     ResourcePolicy,
 )
 from hbcore.model.effects import Effect, FenceNode, RunOperation
+from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.timing import PROFILES
 from tests.sim.scenarios.config_follower import bind_groups
 from tests.support.engine.state_cache import cached_state
@@ -88,6 +88,20 @@ class Cluster(MajorityChecker):
         for machine in self.world.machines:
             if machine is not without:
                 machine.load_config(self.config)
+
+    def move(self, layout: str, *, isolated: SimMachine | None = None) -> None:
+        """Stop the groups concerned, commit, and start them. A node may be `isolated` just before the commit."""
+        groups = self.build(layout).groups
+        stopped = {group.name for group in self.config.groups} & set(list_concerned_groups(self.config.groups, groups))
+        for name in sorted(stopped):
+            assert self.second.run_command(CommandVerb.STOP, group=name) == ""
+        self.run(5)  # past the time for which a former owner claims nothing
+        if isolated is not None:
+            self.isolate(isolated)
+        self.commit(layout, without=isolated)
+        for group in groups:
+            if group.name in stopped:
+                assert self.second.run_command(CommandVerb.START, group=group.name) == ""
 
     def forecast(self, layout: str) -> list[PlanStep]:
         assert self.first.engine is not None
@@ -160,14 +174,6 @@ def base(request: pytest.FixtureRequest) -> ClusterConfig:
         ("ip fs db:old web alias", "ip fs db:new web alias", "-web -db:old +db:new +web"),
         ("ip fs db web", "ip fs web db", "-web -db +web +db"),
         ("ip db", "ip:25 db", "-db -ip +ip +db"),
-        ("ip web", "ip web db", "+db"),
-        ("ip web db", "ip web", "-db -ip +ip"),
-        ("ip db", "ip2 db", "-db -ip +ip2@2 +db@2"),
-        ("ip db", "ip2 ip db", "-db -ip +ip2@2 +ip@2 +db@2"),
-        ("ip web", "ip2 web", "-web -ip +ip2@2 +web@2"),
-        ("ip fs db", "ip fs | ip2 db", "-db +ip2@2 +db@2"),
-        ("ip fs | ip2 db", "ip fs db", "-db@2 -ip2@2 +db"),
-        ("ip fs db | ip2 web", "ip fs | ip2 web db ~", "-db +db@2"),
     ],
 )
 def test_edit_restarts_exactly_what_it_affects(base: ClusterConfig, before: str, after: str, expected: str) -> None:
@@ -182,10 +188,51 @@ def test_edit_restarts_exactly_what_it_affects(base: ClusterConfig, before: str,
         assert not any(group.is_reconciling for group in machine.engine.state.groups.values())
 
 
-def test_two_groups_exchange_resources(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip fs | ip2 db")
-    cluster.commit("ip db | ip2 fs")
-    assert sorted(cluster.run(4).split()) == ["+db", "+fs@2", "-db@2", "-fs"]
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("ip web", "ip web db", "+ip +web +db"),
+        ("ip web db", "ip web", "+ip +web"),
+        ("ip db", "ip2 ip db", "+ip2@2 +ip@2 +db@2"),
+        ("ip web", "ip2 web", "+ip2@2 +web@2"),
+        ("ip fs db", "ip fs | ip2 db", "+ip +fs +ip2@2 +db@2"),
+        ("ip fs | ip2 db", "ip fs db", "+ip +fs +db"),
+        ("ip fs | ip2 db", "ip db | ip2 fs", "+ip +db +ip2@2 +fs@2"),
+        ("ip alias web | ip2", "ip web | ip2 alias", "+ip +web +ip2@2 +alias@2"),
+    ],
+)
+def test_stopped_groups_start_with_moved_resources(base: ClusterConfig, before: str, after: str, expected: str) -> None:
+    cluster = boot_cluster(base, before)
+    cluster.move(after)
+    assert sorted(cluster.run(5).split()) == sorted(expected.split())
+    assert "vip-conflict" not in cluster.counts
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("ip db:old", "ip2 db:new ~", "-db:old -ip +ip2 +db:new"),
+        ("ip web", "ip2 web", "-web -ip +ip2 +web"),
+        ("ip fs db | ip2 web ~", "ip fs | ip2 web db ~", "-db +db"),
+        ("ip db ~", "ip db", "-db -ip +ip +db"),
+        ("ip db", "ip db ~", "-db -ip +ip +db"),
+    ],
+)
+def test_node_that_skips_the_stop_of_a_move_stops_before_it_starts(
+    base: ClusterConfig, before: str, after: str, expected: str, is_restarted: bool
+) -> None:
+    cluster = boot_cluster(base, before)
+    cluster.second.request_shutdown()
+    cluster.run(3)
+    for service in SERVICES:
+        cluster.first.agents["ip", service] = AgentBehavior(stop_ns=2 * SECOND)
+    if is_restarted:
+        cluster.commit(after, without=cluster.first)
+        assert cluster.first.hot_restart(cluster.config) == ""
+    else:
+        cluster.commit(after)
+    assert cluster.run(10) == expected
 
 
 def test_group_that_is_removed_before_its_first_probe_is_forgotten(base: ClusterConfig) -> None:
@@ -226,20 +273,9 @@ def test_new_hbcored_stops_what_its_predecessor_started(base: ClusterConfig, aft
 
 
 @pytest.mark.system
-@pytest.mark.parametrize(
-    ("before", "after"),
-    [
-        ("ip db", "ip2 db"),
-        ("ip db", "ip db ~"),
-        ("ip fs db", "ip fs | ip2 db"),
-        ("ip db | ip2 fs", "ip2 fs db"),
-        ("ip db:old | ip2 web", "ip2 web db:new ~"),
-    ],
-)
-def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_definition(
-    base: ClusterConfig, before: str, after: str
-) -> None:
-    cluster = boot_cluster(base, before)
+@pytest.mark.parametrize("after", ["ip db:new", "ip fs db:old"])
+def test_owner_that_misses_an_edit_is_fenced_before_the_new_definition_starts(base: ClusterConfig, after: str) -> None:
+    cluster = boot_cluster(base, "ip db:old")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.isolate(cluster.first)
     cluster.commit(after, without=cluster.first)
@@ -254,27 +290,43 @@ def test_unreachable_owner_is_fenced_before_its_resource_starts_under_a_new_defi
     assert cluster.hosts("db") == ["node2"]
 
 
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("before", "after"), [("ip db", "ip2 db"), ("ip db ~", "ip db"), ("ip db | ip2 fs", "ip2 fs db")]
+)
+def test_move_completes_without_a_server_that_is_lost_at_the_commit(
+    base: ClusterConfig, before: str, after: str
+) -> None:
+    cluster = boot_cluster(base, before)
+    cluster.first.can_boot = False
+    cluster.move(after, isolated=cluster.first)
+    cluster.run(25)
+    assert cluster.hosts("db") == ["node2"]
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_majority_fences_a_server_that_is_lost_before_it_probes_a_new_service(is_restarted: bool) -> None:
+    cluster = boot_cluster(with_fence_devices(build_vm_cluster(3, witnesses=1)), "ip fs")
+    cluster.second.kernel.services.add(("ip", "db"))
+    cluster.second.can_boot = False
+    cluster.isolate(cluster.second)
+    cluster.commit("ip fs db", without=cluster.second)
+    if is_restarted:
+        cluster.first.kill_daemon()
+    assert cluster.run(20) == "+db"
+    assert cluster.fencers == ["node1"]
+
+
 def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig) -> None:
     cluster = boot_cluster(base, "ip db | ip2")
     cluster.commit("ip db web | ip2", without=cluster.second)
     assert cluster.run(1) == ""
-    cluster.first.kill_daemon()
-    cluster.run(4)
     cluster.first.kernel.services.clear()
     assert cluster.run(4) == "-db +db"
     cluster.second.load_config(cluster.config)
     assert cluster.run(2) == "-db +db +web"
 
 
-def move_alias_during_outage(base: ClusterConfig, services: str) -> Cluster:
-    """Return a cluster in which node1's lease has expired, and node2 has started an address of its group."""
-    cluster = boot_cluster(base, f"ip alias {services} !")
-    cluster.isolate(cluster.first)
-    cluster.commit(f"ip {services} ! | ip2 alias", without=cluster.first)
-    assert cluster.run(3.8) == "-ip -alias +ip2@2 +alias@2"
-    cluster.operations.clear()
-    cluster.world.network.interface_faults.clear()
-    return cluster
 
 
 def interrupt_network(cluster: Cluster) -> None:
@@ -287,61 +339,13 @@ def interrupt_network(cluster: Cluster) -> None:
     cluster.world.network.interface_faults.clear()
 
 
-@pytest.mark.parametrize("services", ["", "web"])
-def test_outdated_group_does_not_resume_with_an_address_that_has_moved(base: ClusterConfig, services: str) -> None:
-    cluster = move_alias_during_outage(base, services)
-    assert "+" not in cluster.run(6)
-    cluster.first.load_config(cluster.config)
-    cluster.run(4)
-    assert cluster.answers(cluster.first, IPS["ip"])
-    assert not cluster.answers(cluster.first, IPS["alias"])
-
-
-@pytest.mark.system
-def test_witness_alone_tells_a_returning_node_that_an_address_may_have_moved() -> None:
-    cluster = move_alias_during_outage(replace(build_cluster(3, witnesses=1), timing=PROFILES["vm"]), "web")
-    cluster.isolate(cluster.second)
-    assert "+" not in cluster.run(1)
-
-
-def test_outdated_group_resumes_without_a_restart_once_it_has_the_version(base: ClusterConfig) -> None:
-    cluster = move_alias_during_outage(base, "web")
-    cluster.run(1)
-    cluster.first.load_config(cluster.config)
-    assert cluster.run(4) == "+ip"
-
-
-def test_new_hbcored_stops_a_group_whose_address_may_have_moved(base: ClusterConfig) -> None:
-    cluster = move_alias_during_outage(base, "web")
-    cluster.first.kill_hbcored()
-    cluster.first.start_hbcored()
-    assert "+" not in cluster.run(10)
-    cluster.first.load_config(cluster.config)
-    cluster.run(4)
-    assert cluster.answers(cluster.first, IPS["ip"])
-    assert cluster.hosts("web") == ["node1"]
-
-
-@pytest.mark.system
-def test_group_does_not_resume_with_a_moved_address_while_maintenance_delays_the_change() -> None:
-    cluster = boot_cluster(replace(build_cluster(3), timing=PROFILES["vm"]), "ip alias web ! | ip2")
-    cluster.isolate(cluster.first)
-    cluster.commit("ip web ! | ip2 alias", without=cluster.first)
-    assert cluster.run(3.8).endswith("+alias@2")
-    assert cluster.second.run_command("maintenance-on", "", "ip") == ""
-    cluster.world.network.interface_faults.clear()
-    cluster.run(0.5)
-    cluster.first.load_config(cluster.config)
-    assert "+alias" not in cluster.run(6).split()
-
-
-@pytest.mark.parametrize("after", ["ip web MailTo", "ip web fs"])
-def test_outdated_group_resumes_if_no_other_group_has_changed(base: ClusterConfig, after: str) -> None:
+@pytest.mark.parametrize("after", ["ip web MailTo", "ip web MailTo | ip2"])
+def test_outdated_group_resumes_after_an_outage(base: ClusterConfig, after: str) -> None:
     cluster = boot_cluster(base, "ip web")
     cluster.commit(after, without=cluster.first)
     cluster.run(3)
     interrupt_network(cluster)
-    assert cluster.run(6) == "-ip +ip"
+    assert [step for step in cluster.run(6).split() if "@" not in step] == ["-ip", "+ip"]
 
 
 def test_groups_resume_while_the_nodes_have_diverged(base: ClusterConfig) -> None:
@@ -452,24 +456,20 @@ def test_maintenance_of_a_group_that_no_node_has_can_be_ended() -> None:
     assert list_nodes_in_maintenance(cluster, "ip2") == list_unmet(cluster.first) == []
 
 
-@pytest.mark.parametrize("address", ["ip", "ip2"])
-def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig, address: str) -> None:
+def test_owner_that_cannot_stop_an_obsolete_resource_is_fenced(base: ClusterConfig) -> None:
     cluster = boot_cluster(base, "ip db:old")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.first.can_boot = False
-    cluster.commit(f"{address} db:new")
-    assert cluster.run(20).endswith(f"-db:old +{address}@2 +db:new@2")
+    cluster.commit("ip db:new")
+    assert cluster.run(20).endswith("-db:old +ip@2 +db:new@2")
 
 
-@pytest.mark.parametrize("after", ["ip db:new | ip2", "alias db:new | ip2"])
-def test_nothing_stops_while_a_server_lacks_the_version(base: ClusterConfig, after: str) -> None:
-    cluster = boot_cluster(base, "ip db:old | ip2")
-    cluster.commit(after, without=cluster.second)
-    assert cluster.run(4) == ""
-    cluster.first.kernel.services.clear()
-    assert cluster.run(4) == "-db:old +db:old"
-    cluster.commit("ip db:old | ip2")
-    assert cluster.run(3) == ""
+def test_changed_service_waits_for_the_probe_of_a_live_server(base: ClusterConfig) -> None:
+    cluster = boot_cluster(base, "ip db:old")
+    cluster.commit("ip db:new", without=cluster.second)
+    assert cluster.run(3) == "-db:old"
+    cluster.second.load_config(cluster.config)
+    assert cluster.run(2) == "-db:old +db:new"
 
 
 def test_standby_that_cannot_probe_a_new_service_is_fenced_before_it_starts(base: ClusterConfig) -> None:
@@ -478,7 +478,7 @@ def test_standby_that_cannot_probe_a_new_service_is_fenced_before_it_starts(base
     cluster.second.agents["ip", "fs"] = AgentBehavior(failing=frozenset({"stop", "status"}))
     cluster.second.can_boot = False
     cluster.commit("ip fs db")
-    assert cluster.run(20).endswith("-fs@2 -db +fs +db")
+    assert cluster.run(20).endswith("-fs@2 +fs +db")
 
 
 def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterConfig) -> None:
@@ -488,15 +488,6 @@ def test_address_and_notifier_do_not_wait_for_an_absent_standby(base: ClusterCon
     cluster.commit("ip alias db MailTo")
     assert cluster.run(3) == "+alias +MailTo"
     assert cluster.second.powered
-
-
-@pytest.mark.system
-def test_watchdog_does_not_account_for_a_group_that_was_not_exclusive(base: ClusterConfig) -> None:
-    cluster = boot_cluster(replace(base, fencing=(), watchdog="/dev/watchdog", majority=True), "ip db ~ | ip2 fs")
-    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
-    cluster.isolate(cluster.first)
-    cluster.commit("ip db | ip2 fs", without=cluster.first)
-    assert "+db" not in cluster.run(30)
 
 
 def test_shutdown_during_a_change_hands_over_the_new_group(base: ClusterConfig) -> None:
@@ -533,7 +524,7 @@ def test_edit_ends_the_backoff_of_a_failed_group(base: ClusterConfig) -> None:
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("layout", ["ip2 db", "ip db:new ~", "ip | ip2 db"])
+@pytest.mark.parametrize("layout", ["ip db:new", "ip fs db"])
 def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) -> None:
     cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(3))), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
@@ -543,38 +534,25 @@ def test_only_one_node_fences_an_owner_whose_stop_fails_in_an_edit(layout: str) 
 
 
 @pytest.mark.system
-def test_failed_stop_of_a_removed_group_is_fenced_by_a_node_that_has_forgotten_it() -> None:
-    cluster = boot_cluster(with_fence_devices(with_ping_node(build_cluster(2))), "ip db")
-    cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
-    cluster.commit("ip2 db")
-    cluster.run(1)
-    cluster.world.crash(cluster.second, "daemon")
-    cluster.run(14)
-    assert (cluster.fencers, cluster.hosts("db")) == (["node2"], ["node2"])
-
-
-@pytest.mark.system
-@pytest.mark.parametrize("group", ["ip", "ip2"])
-def test_cleanup_under_either_name_completes_a_rename_whose_stop_has_failed(group: str) -> None:
+def test_cleanup_of_a_removed_group_lets_its_successor_start() -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
     cluster.first.agents["ip", "db"] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.commit("ip2 db")
     cluster.run(12)
     cluster.first.agents.clear()
     assert "+db" not in cluster.run(2)
-    assert cluster.second.run_command("cleanup", group=group) == ""
+    assert cluster.second.run_command("cleanup", group="ip") == ""
     assert cluster.run(4).endswith("-db -ip +ip2@2 +db@2")
 
 
 @pytest.mark.system
-@pytest.mark.parametrize(("group", "closes_first"), [("ip", False), ("ip2", True)])
-def test_cleanup_fails_while_a_removed_group_does_not_stop(group: str, closes_first: bool) -> None:
+def test_cleanup_fails_while_a_removed_group_does_not_stop() -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(2)), "ip db")
-    behavior = AgentBehavior(failing=frozenset({"stop"}), status_ns=SECOND // 2, closes_first=closes_first)
+    behavior = AgentBehavior(failing=frozenset({"stop"}), status_ns=SECOND // 2)
     cluster.first.agents["ip", "db"] = behavior
     cluster.commit("ip2 db")
     cluster.run(18)
-    assert cluster.second.run_command("cleanup", group=group) == ""
+    assert cluster.second.run_command("cleanup", group="ip") == ""
     assert "+db" not in cluster.run(18)
     assert cluster.second.engine is not None
     (command,) = cluster.second.engine.pending_commands.values()
@@ -591,39 +569,6 @@ def test_edit_fences_no_node_for_the_failed_stop_of_an_unrelated_non_exclusive_g
     cluster.commit("ip2 db")
     cluster.run(8)
     assert (cluster.fencers, cluster.hosts("web"), len(cluster.hosts("db"))) == ([], ["node1"], 1)
-
-
-def test_owner_gives_up_exclusivity_without_its_standby(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip db")
-    cluster.second.kill_hbcored()
-    cluster.run(10)
-    cluster.commit("ip db ~")
-    assert (cluster.run(3), cluster.second.powered) == ("-ip +ip", True)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("has_guard", [True, False])
-def test_moved_address_waits_while_its_silent_owner_may_answer(base: ClusterConfig, has_guard: bool) -> None:
-    cluster = boot_cluster(base, "ip alias | ip2")
-    if not has_guard:
-        cluster.first.kernel.supports_guard = False
-        cluster.first.kernel.flush_ruleset()
-        cluster.run(2)
-    for peer in cluster.first.peers:
-        cluster.world.network.heartbeats_cut |= {(DEVICE, 0, peer.index), (DEVICE, peer.index, 0)}
-    cluster.commit("ip | ip2 alias", without=cluster.first)
-    assert "-ip2@2" not in cluster.run(3)
-    assert ("+alias@2" in cluster.operations) == (has_guard and base.uses_majority)
-    cluster.first.power_off()
-    assert "+alias@2" in cluster.run(12)
-
-
-def test_address_that_has_yet_to_leave_its_old_group_is_no_conflict(base: ClusterConfig) -> None:
-    cluster = boot_cluster(base, "ip alias web | ip2")
-    cluster.first.agents["ip", "web"] = AgentBehavior(stop_ns=2 * SECOND)
-    cluster.commit("ip web | ip2 alias")
-    assert sorted(cluster.run(5).split()) == ["+alias@2", "+web", "-alias", "-web"]
-    assert "vip-conflict" not in cluster.counts
 
 
 def build_vm_cluster(nodes: int, witnesses: int = 0) -> ClusterConfig:
@@ -644,49 +589,6 @@ def test_free_address_starts_although_only_the_witness_hears_the_other_server() 
     assert {"+alias", "+web:new"} <= set(cluster.operations)
 
 
-@pytest.mark.system
-def test_address_waits_for_a_server_that_has_taken_it_over_unheard() -> None:
-    cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")
-    third = cluster.world.machines[2]
-    cut_heartbeats(cluster, cluster.first, third)
-    cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
-    cluster.run(4)
-    cluster.commit("ip alias | ip2", without=third)
-    assert cluster.run(3) == ""
-    third.load_config(cluster.config)
-    assert cluster.run(8) == "-alias@3 +alias"
-
-
-@pytest.mark.system
-@pytest.mark.parametrize("is_reported", [True, False])
-def test_address_waits_for_an_unguarded_server_that_the_majority_has_lost_much_later(is_reported: bool) -> None:
-    cluster = boot_cluster(build_vm_cluster(3), "ip | ip2 alias")
-    third = cluster.world.machines[2]
-    if not is_reported:
-        cut_heartbeats(cluster, cluster.first, third)
-    third.kernel.supports_guard = False
-    third.kernel.flush_ruleset()
-    cluster.run(2)
-    cut_heartbeats(cluster, cluster.first, third)
-    cluster.second.run_command(CommandVerb.MOVE, group="ip2", node=third.name)
-    cluster.run(12)
-    third.freeze()
-    cluster.commit("ip alias | ip2", without=third)
-    assert "+alias" not in cluster.run(6)
-    third.power_off()  # simulated addresses have no lifetime
-    assert "+alias" in cluster.run(11)
-
-
-@pytest.mark.parametrize("crash", [SimMachine.kill_daemon, SimMachine.kill_pulse])
-def test_address_waits_while_an_outdated_peer_probes_its_groups(crash: Callable[[SimMachine], None]) -> None:
-    cluster = boot_cluster(build_vm_cluster(2), "ip | ip2 alias web")
-    cluster.commit("ip alias | ip2 web", without=cluster.second)
-    cluster.run(1)
-    crash(cluster.second)
-    cluster.run(5)
-    assert sum(cluster.answers(machine, IPS["alias"]) for machine in cluster.world.machines) == 1
-
-
 def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
     cluster = boot_cluster(build_vm_cluster(2), "ip db")
     cluster.second.power_off()
@@ -694,28 +596,6 @@ def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_c
     cluster.commit("ip alias db", without=cluster.second)
     cluster.first.kill_daemon()
     assert cluster.run(8) == "+alias"
-
-
-def test_group_is_recovered_while_a_silent_peer_has_its_new_address() -> None:
-    cluster = boot_cluster(build_vm_cluster(2), "ip alias | ip2 web")
-    cut_heartbeats(cluster, cluster.first, cluster.second)
-    cluster.commit("ip | ip2 web alias", without=cluster.first)
-    cluster.run(1)
-    cluster.second.kernel.services.discard(("ip", "web"))
-    assert "+alias@2" not in cluster.run(15)
-    assert cluster.hosts("web") == ["node2"]
-
-
-@pytest.mark.parametrize("is_silent", [True, False])
-def test_restart_waits_while_an_outdated_peer_has_the_new_address(is_silent: bool) -> None:
-    cluster = boot_cluster(build_vm_cluster(2), "ip web | ip2 alias")
-    if is_silent:
-        cut_heartbeats(cluster, cluster.first, cluster.second)
-    cluster.commit("ip alias web:new | ip2", without=cluster.second)
-    assert cluster.run(4) == ""
-    cluster.world.network.heal()
-    cluster.second.load_config(cluster.config)
-    assert "+web:new" in cluster.run(6)
 
 
 def test_restart_with_a_free_address_does_not_wait_for_a_lost_peer() -> None:
@@ -764,9 +644,9 @@ def test_group_becomes_exclusive_while_its_node_has_lost_its_vote() -> None:
     cluster.first.kill_pulse()
     cluster.run(1)
     cluster.commit("ip db")
-    cluster.run(6)
-    assert cluster.hosts("db") == ["node1"]
-    assert cluster.first.kernel.is_answering("ip", IPS["ip"], cluster.first.now)
+    assert "-db" in cluster.run(8)
+    (owner,) = (machine for machine in cluster.world.machines if machine.name in cluster.hosts("db"))
+    assert cluster.answers(owner, IPS["ip"])
 
 
 def restart_with_obsolete_service(cluster: Cluster, agent: AgentBehavior, layout: str) -> None:

@@ -517,7 +517,7 @@ def test_new_definition_blocks_a_start_until_the_host_is_inspected() -> None:
     assert engine is not None
     group = engine.state.groups["web"]
     group.configure(READDRESSED_GROUP, sim.now)
-    group.switch_definition(sim.now, keeps_lease=False)
+    group.switch_definition(sim.now)
     assert (
         engine.definitions == (READDRESSED_GROUP,)
         and eligibility.find_local_blocker(engine.state, group, sim.now) == Blocker.HOST_NOT_INSPECTED
