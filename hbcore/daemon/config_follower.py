@@ -78,7 +78,7 @@ class ConfigFollower:
         *,
         logged_version: int,
         synchronize: Callable[[SyncRequest], Awaitable[SyncResult]],
-        activate: Callable[[Sequence[ClusterConfig], bool], Awaitable[bool]],
+        activate: Callable[[ClusterConfig, bool], Awaitable[bool]],
         can_fetch: Callable[[str], bool],
         on_released: Callable[[], Awaitable[None]],
         step: EngineStep,
@@ -230,16 +230,15 @@ class ConfigFollower:
         self._status.ha_cf_error = result.ha_cf_error
         self._status.members_error = result.members_error
         self._wakeup.set()
-        if result.configs and not await self._load(result.configs):
+        if result.config is not None and not await self._load(result.config):
             self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)
             return
         await self._set_edited(result.edited)
 
-    async def _load(self, configs: Sequence[ClusterConfig]) -> bool:
-        """Run the last of `configs`. Return False if that has to wait for a hot restart."""
-        config = configs[-1]
+    async def _load(self, config: ClusterConfig) -> bool:
+        """Run `config`. Return False if that has to wait for a hot restart."""
         self._status.progress.begin(self._state, config, clock.now_ns())
-        is_active = await self._activate(configs, config == self._restart_config)
+        is_active = await self._activate(config, config == self._restart_config)
         self._restart_config = None if is_active else config
         if not is_active:
             self._step(VersionDeferred(config.version, is_compatible(self._state.config, config)))

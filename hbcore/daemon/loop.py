@@ -10,7 +10,7 @@ import asyncio
 import os
 import signal
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -325,25 +325,22 @@ class DaemonLoop:
     def _request_load(self) -> None:
         self._follower.request_load()
 
-    async def activate_config(self, configs: Sequence[ClusterConfig], is_retry: bool) -> bool:
-        """Run the last of `configs` and return True, or request the hot restart that it needs and return False.
+    async def activate_config(self, config: ClusterConfig, is_retry: bool) -> bool:
+        """Run `config` and return True, or request the hot restart that it needs and return False.
 
         A retry leaves alone a successor that is still waiting for its peers.
         """
-        *skipped, config = configs
         running = self._hello.config
         if running.needs_restart(config):
             if not is_retry or self._handover.request is None:
                 instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return False
         if config != running:
-            await self.load_config(config, [entry for entry in skipped if not running.needs_restart(entry)])
+            await self.load_config(config)
         return True
 
-    async def load_config(self, config: ClusterConfig, skipped: Sequence[ClusterConfig] = ()) -> None:
+    async def load_config(self, config: ClusterConfig) -> None:
         """Switch the running processes to `config` (docs/decisions/0049). The engine then reconciles the groups.
-
-        From the `skipped` versions before it, the engine learns which resources were exclusive meanwhile.
 
         Raises:
             ValueError: The change needs a hot restart; see `ClusterConfig.needs_restart`.
@@ -353,8 +350,6 @@ class DaemonLoop:
                 raise ValueError("the configuration needs a restart")
             await self._send_config_to_pulse(config)
             try:
-                for entry in skipped:
-                    self._engine.load_config(replace(entry, accepted_risks=()), clock.now_ns())
                 self._switch_config(config)
             except Exception as error:  # the components may disagree now, so a new daemon must take over
                 self._tasks.fail(error)

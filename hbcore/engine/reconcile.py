@@ -81,8 +81,8 @@ def _link_sharing_groups(state: EngineState) -> None:
 def find_awaited_stop(state: EngineState, group: Group) -> Group | None:
     """Return another local group that must stop resources before this one probes its new ones, or None.
 
-    Only a node that has skipped a version can have one (docs/decisions/0048, rule 9). A changed parameter hides that
-    two resources are the same, so whatever leaves an exclusive group is awaited.
+    This orders a move that arrives in one load (docs/decisions/0048, rule 9). A changed parameter hides that two
+    resources are the same, so whatever leaves an exclusive group is awaited.
     """
     if group.is_removed:
         return None
@@ -149,8 +149,6 @@ def is_frozen(state: EngineState, group: Group, now_ns: int) -> bool:
 def is_paused(state: EngineState, group: Group, now_ns: int) -> bool:
     """True in maintenance, and while the running resources may stem from a newer version than the loaded one."""
     return is_frozen(state, group, now_ns) or state.config_sync.damaged_version > state.config.version.number
-
-
 
 
 def resume(state: EngineState, group: Group, now_ns: int) -> None:

@@ -42,17 +42,21 @@ def edit_files(node: SimConfigFollower, change: int, *, address: int = 0, instan
     node.files = SimFiles(replace(config, groups=(group,)), node.files.changes | {change})
 
 
+def commit_comment(scenario: EditScenario, node: SimConfigFollower, change: int) -> None:
+    """Make a local change that needs no confirmation, because it alters no resource."""
+    node.files = replace(node.files, changes=node.files.changes | {change})
+    assert scenario.apply_locally(node)
+
+
 def diverge(scenario: EditScenario) -> None:
     first, second = scenario.nodes
     for change, node in enumerate((first, second, second)):
-        edit_files(node, change)
-        scenario.apply_locally(node)
+        commit_comment(scenario, node, change)
 
 
 def create_siblings(scenario: EditScenario) -> None:
     for change, node in enumerate(scenario.nodes):
-        edit_files(node, change)
-        scenario.apply_locally(node)
+        commit_comment(scenario, node, change)
 
 
 def boot_with_edited_files(scenario: EditScenario) -> None:
@@ -66,7 +70,7 @@ def fail_over_before_hot_restart(scenario: EditScenario) -> None:
     first, second = scenario.nodes
     edit_files(second, 1, instance=1)
     second.files = replace(second.files, config=replace(second.files.config, logfile="/var/log/other"))
-    scenario.apply_locally(second)
+    assert scenario.apply(second, second.files)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(second, "reload", lambda: None)
         scenario.world.run(1)
@@ -76,7 +80,7 @@ def fail_over_before_hot_restart(scenario: EditScenario) -> None:
 
 def change_argument(scenario: EditScenario) -> None:
     edit_files(scenario.nodes[0], 1, instance=1)
-    scenario.apply_locally(scenario.nodes[0])
+    assert scenario.apply(scenario.nodes[0], scenario.nodes[0].files)
 
 
 @pytest.mark.slow
@@ -119,11 +123,10 @@ def test_node_with_a_longer_history_starts_no_second_database(topology: int) -> 
     first.machine.request_shutdown()
     scenario.world.run(4)
     edit_files(second, 1, address=2)
-    scenario.apply_locally(second)
+    assert scenario.apply(second, second.files)
     scenario.world.run(6)
     for change in (2, 3):
-        edit_files(first, change)
-        scenario.apply_locally(first)
+        commit_comment(scenario, first, change)
     scenario.repair()
     scenario.world.run(8)
     assert second.reports_divergence

@@ -184,9 +184,8 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         if not head.is_stored:
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
-        configs = _load_versions(store, snapshot, request.running.number) if must_load else []
         return SyncResult(
-            configs=configs,
+            config=_load_committed(store, snapshot) if must_load else None,
             edited=_inspect_edits(store, head, snapshot.files, request.loaded_digest),
             ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,
             members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
@@ -340,20 +339,15 @@ def _require_valid(findings: Iterable[ConfigFinding]) -> None:
         raise ControlError.from_message(error)
 
 
-def _load_versions(store: VersionStore, snapshot: StoreSnapshot, running: int) -> list[ClusterConfig]:
-    """Return the usable versions after number `running`, and last the newest. Raises ControlError if invalid."""
+def _load_committed(store: VersionStore, snapshot: StoreSnapshot) -> ClusterConfig:
+    """Return the newest version. Raises ControlError if it is invalid."""
     head = snapshot.committed
-    skipped = store.list_versions() if head.number > running + 1 else []
-    configs = []
-    for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
-        loaded = load_config(
-            store.config_dir, get_local_node_name(), members.select_in_effect(snapshot) | select_shared(version.files)
-        )
-        if loaded.config is not None:
-            configs.append(replace(loaded.config, version=version.ref, overrides=version.overrides))
-        elif version is head:
-            _require_valid(map(problem_to_api, loaded.problems))
-    return configs
+    files = members.select_in_effect(snapshot) | select_shared(head.files)
+    loaded = load_config(store.config_dir, get_local_node_name(), files)
+    if loaded.config is None:
+        _require_valid(map(problem_to_api, loaded.problems))
+    assert loaded.config is not None
+    return replace(loaded.config, version=head.ref, overrides=head.overrides)
 
 
 def _find_ha_cf_error(store: VersionStore, snapshot: StoreSnapshot) -> Message | None:

@@ -73,13 +73,13 @@ class EditedFiles(msgspec.Struct, frozen=True):
 
 
 class SyncResult(msgspec.Struct, frozen=True):
-    """The reply to a `SyncRequest`. `configs` end with the committed version, after any that the daemon has skipped.
+    """The reply to a `SyncRequest`. `config` is the committed version, if the daemon has to load it.
 
     `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting. `members_error` is
     set if hbcored ignores that file because of its node list.
     """
 
-    configs: list[ClusterConfig] = []
+    config: ClusterConfig | None = None
     edited: EditedFiles | None = None
     failure: Message | None = None
     ha_cf_error: Message | None = None

@@ -1,4 +1,4 @@
-"""Outages during which the owner of a group is outdated (docs/decisions/0048, rule 12), with real daemons."""
+"""Outages during which the owner of a group is outdated (docs/decisions/0047), with real daemons."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ BLOCK_TUNNEL = (
 
 
 @contextmanager
-def start_cluster(nodes: tuple[str, ...], haresources: str, yaml: str = "") -> Iterator[Cluster]:
+def start_cluster(nodes: tuple[str, ...], haresources: str) -> Iterator[Cluster]:
     witness = "witness: [node3]\n" if "node3" in nodes else ""
     with Cluster(nodes=nodes) as c:
         for node in nodes:
             config = c.directory(node, "config")
             write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
-            write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ntiming: {{grace: 20s}}\n{witness}{yaml}")
+            write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\ntiming: {{grace: 20s}}\n{witness}")
             write_file(config / "authkeys", AUTHKEYS)
             write_file(config / "resource.d/nginx", SERVICE, 0o755)
             write_file(config / "haresources", haresources)
@@ -52,7 +52,12 @@ def list_holders(c: Cluster, ip: str) -> list[str]:
 
 def apply(c: Cluster, node: str, haresources: str) -> None:
     write_file(c.directory(node, "config") / "haresources", haresources)
-    run(c, node, "config apply --local")
+    run(c, node, "config apply --local --others-stopped")
+
+
+def stop_hbcored(c: Cluster, node: str) -> None:
+    c.kill(node, "pulse", "TERM")
+    until(lambda: not c.pids(node, "hbcore"))
 
 
 def block_tunnel(c: Cluster, node: str) -> None:
@@ -68,31 +73,16 @@ def run(c: Cluster, node: str, line: str) -> None:
     assert result.code == 0, result
 
 
-def test_address_that_moved_during_an_outage_is_not_duplicated() -> None:
-    before = f"node1 {VIP}/24 {ALIAS}/24 nginx\nnode2 {SECOND}/24\n"
-    with start_cluster(WITH_WITNESS, before, f"groups:\n  {VIP}: {{failover: manual}}\n") as c:
-        c.cut_link("node1", silent=True)
-        time.sleep(2)
-        apply(c, "node2", f"node1 {VIP}/24 nginx\nnode2 {SECOND}/24 {ALIAS}/24\n")
-        until(lambda: list_holders(c, ALIAS) == ["node2"], 20)
-        assert "group-stopped" not in event_codes(c, "node1"), "the group must still be suspended"
-        c.restore_link("node1")
-        deadline = time.monotonic() + 8
-        while time.monotonic() < deadline:
-            assert list_holders(c, ALIAS) == ["node2"]
-        c.wait_served(page=False)
-        assert "group-stopped" not in event_codes(c, "node1")
-
-
 @pytest.mark.parametrize("aliases", [[ALIAS], ["192.168.100.103", ALIAS]], ids=["same-number", "higher-number"])
 def test_groups_resume_after_an_outage_while_histories_have_diverged(aliases: list[str]) -> None:
     with start_cluster(PAIR, f"node1 {VIP}/24\n") as c:
-        c.kill("node2", "pulse", "TERM")
-        until(lambda: not c.pids("node2", "hbcore"))
+        for node in reversed(PAIR):
+            stop_hbcored(c, node)
         for alias in aliases:
             apply(c, "node2", f"node1 {VIP}/24 {alias}/24\n")
         apply(c, "node1", f"node1 {VIP}/24\nnode1 {SECOND}/24 nginx\n")
-        until(lambda: list_holders(c, SECOND) == ["node1"])
+        start_hbcored(c, "node1")
+        until(lambda: list_holders(c, SECOND) == ["node1"], 60)
         start_hbcored(c, "node2")
         until(lambda: "alarm-config-diverged" in {alarm["code"] for alarm in c.status("node1")["alarms"]})
         until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]))
@@ -106,7 +96,10 @@ def test_groups_resume_after_an_outage_while_histories_have_diverged(aliases: li
 def test_server_ends_the_maintenance_of_a_group_that_only_the_witness_has() -> None:
     with start_cluster(WITH_WITNESS, f"node1 {VIP}/24 nginx\nnode2 {SECOND}/24\n") as c:
         block_tunnel(c, "node3")
+        stop_hbcored(c, "node2")
         apply(c, "node1", f"node1 {VIP}/24 nginx\n")
+        start_hbcored(c, "node2")
+        until(lambda: all(node["state"] == "online" for node in c.status("node1")["nodes"]))
         until(lambda: [len(c.status(node)["groups"]) for node in WITH_WITNESS] == [1, 1, 2])
         run(c, "node3", f"maintenance on --group {SECOND} --no-wait")
         unblock_tunnel(c, "node3")
@@ -119,7 +112,7 @@ def test_server_ends_the_maintenance_of_a_group_that_only_the_witness_has() -> N
 def test_group_serves_after_an_outdated_owner_has_restarted_hbcored_during_an_outage() -> None:
     with start_cluster(PAIR, f"node1 {VIP}/24 nginx\n") as c:
         block_tunnel(c, "node1")
-        apply(c, "node2", f"node1 {VIP}/24 nginx {ALIAS}/24\n")
+        apply(c, "node2", f"node2 {VIP}/24 nginx\n")
         time.sleep(2)
         c.impair(loss_percent=100)
         until(lambda: not list_holders(c, VIP))

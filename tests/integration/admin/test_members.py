@@ -154,7 +154,8 @@ def test_versions_of_peers_neither_commit_nor_overwrite_an_edited_node_list(cont
     edit(context, "ha.cf", "n2", "n4")
     edited = store.read_ha_cf()
     adopted = ConfigVersion(2, store.read_committed().ref.digest)
-    (config,) = synchronize(context, SyncStep(SyncAction.ADOPT, adopted)).configs
+    config = synchronize(context, SyncStep(SyncAction.ADOPT, adopted)).config
+    assert config is not None
     assert (config.version, config.nodes) == (adopted, MEMBERS)
 
     head = store.read_committed()

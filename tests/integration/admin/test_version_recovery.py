@@ -68,7 +68,7 @@ def test_damaged_record_does_not_load_the_previous_version(store: VersionStore, 
     if is_edited:
         (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
     result = version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running))
-    assert all(config.version == running for config in result.configs)
+    assert result.config is None or result.config.version == running
     assert is_edited or store.read_committed().ref == running
     assert (result.failure is not None) is is_edited
 

@@ -188,9 +188,6 @@ class SimConfigFollower:
             if machine.now >= self._restart_due_ns:
                 self.reload()
         else:
-            for skipped in self.history[:-1]:
-                if skipped.number > running.version.number and not running.needs_restart(skipped.config):
-                    engine.load_config(skipped.config, machine.now)
             machine.load_config(config)
 
     def _inspect_files(self, engine: Engine) -> None:

@@ -3,29 +3,42 @@
 The clusters have two nodes, two and a witness, or three, and most have fence devices. After the repair, the nodes
 must agree on a version or report a divergence, which the operator ends with `config apply --force`. Exactly the
 configured resources must then run (L1). The other invariants are in `tests.sim.scenarios.edit_invariants`.
+
+The operator is impatient, and repeats a refused command until it is admitted. But every refusal is obeyed, and every
+confirmation is true.
 """
 
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership.off import runs_nothing
-from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.engine.membership import off
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change, require_admission
 from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.reconfiguration import list_node_versions
+from hbcore.engine.state import EngineState
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MS, SECOND, GroupDef
+from hbcore.model.config import MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
+from hbcore.model.group_change import is_structural, list_concerned_groups
 from hbcore.model.timing import PROFILES
 from tests.sim.scenarios import actions, recovery
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
-from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group, draw_edit, has_different_software
+from tests.sim.scenarios.edits import (
+    ADDRESSES,
+    SERVICES,
+    build_group,
+    draw_edit,
+    has_cross_group_edits,
+    has_different_software,
+    remove_moving_resources,
+)
 from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -38,10 +51,24 @@ from tests.support.sim.swarm import FULL_MIX, Swarm
 TOPOLOGIES = ((2, 0), (3, 1), (3, 0))  # (nodes, witnesses)
 TIMING = replace(PROFILES["vm"], keepalive_ns=500 * MS)  # heartbeats are most of a run's cost
 CRASH_EFFECTS = frozenset({"persist-state", "write-record", "run-operation", "publish-report"})
-FAULTS = ("kill-daemon", "kill-pulse", "crash-point", "reload", "partition", "unplug", "power", "blackout", "shutdown")
+FAULTS = (
+    "kill-daemon",
+    "kill-pulse",
+    "crash-point",
+    "reload",
+    "partition",
+    "unplug",
+    "power",
+    "blackout",
+    "shutdown",
+    "kill-hbcored",
+)
 SETTLE_TIMEOUT_S = 40
 REJOIN_S = 15
 EDIT_ATTEMPTS = 6
+RETRY_NS = 100 * MS
+PATIENCE_NS = 15 * SECOND  # for how long the next step of a move is repeated
+SHUTDOWN_WAIT_S = 3
 CLEANUP_DELAY_S = 20  # the stops work again by then, and fencing has had its turn
 
 
@@ -57,7 +84,7 @@ class EditScenario:
             base = with_fence_devices(base)
         servers = base.resource_nodes
         groups = [build_group(servers, ADDRESSES[0], SERVICES["fs"][0], SERVICES["db"][0])]
-        if rng.chance(0.4):
+        if rng.chance(0.4) or has_cross_group_edits(swarm):
             groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
         groups = _vary_groups(groups, swarm)
         groups[0] = replace(groups[0], title="main")  # only a named group keeps its identity with a new address
@@ -74,10 +101,11 @@ class EditScenario:
         ]
         self.servers = self.nodes[: len(servers)]
         self._change_ids = itertools.count(1)
+        longest_stop_ms = 3_000 if swarm.enables("slow-stops", 0.3) else 800
         for node in self.nodes:
             node.peers = {other.machine.name: other for other in self.nodes if other is not node}
             node.has_tunnel = rng.chance(0.95)
-            behavior = AgentBehavior(start_ns=rng.duration_ns(20, 400), stop_ns=rng.duration_ns(20, 800))
+            behavior = AgentBehavior(start_ns=rng.duration_ns(20, 400), stop_ns=rng.duration_ns(20, longest_stop_ms))
             node.machine.agents = dict.fromkeys(itertools.product(world.ips, world.shared_services), behavior)
 
     # -- Edits ---------------------------------------------------------------------------------------------------------
@@ -89,19 +117,22 @@ class EditScenario:
             self._edit_by_command()
             return
         if rng.chance(0.15):
+            self._stop_servers(self.servers)
             for server in self.servers:
                 server.files = self._draw_files(server)
                 self.apply_locally(server)
             return
         node = rng.choice([server for server in self.servers if server.machine.powered] or self.servers)
         files = self._draw_files(node)
-        if not node.has_edits and rng.chance(0.5) and self.apply(node, files):
+        if not node.has_edits and rng.chance(0.5) and self._run_commands(node, files):
             return
         node.files = files
         if rng.chance(0.35):
             for target in self.nodes:
                 self.world.schedule(rng.duration_ns(0, 500), partial(self._copy_files, target, files))
         elif rng.chance(0.55):
+            if is_structural(node.head.config.groups, files.config.groups):
+                self._stop_servers([server for server in self.servers if server is not node])
             self.apply_locally(node)
         elif rng.chance(0.6):
             self.world.schedule(rng.duration_ns(0, 500), partial(self._apply_edited_files, node))
@@ -110,10 +141,62 @@ class EditScenario:
         """Make an edit by command. After a refusal, repair the faults and try again, so that the run tests an edit."""
         for _ in range(EDIT_ATTEMPTS):
             console = self.rng.choice([server for server in self.servers if server.machine.engine] or self.servers)
-            if self.apply(console, self._draw_files(console)) or has_different_software(self.world.swarm):
+            if self._run_commands(console, self._draw_files(console)) or has_different_software(self.world.swarm):
                 return
             self.repair()
             self.world.run(1)
+
+    def _run_commands(self, node: SimConfigFollower, files: SimFiles) -> bool:
+        """Like `apply`, but make a move in the way that this run's operator prefers."""
+        swarm = self.world.swarm
+        old = node.head.config.groups
+        concerned = list_concerned_groups(old, files.config.groups)
+        if concerned and swarm.enables("remove-then-add", 0.45):
+            return self._remove_then_add(node, files)
+        if concerned and swarm.enables("stop-edit-start", 0.3):
+            return self._edit_while_stopped(node, files, [group.name for group in old if group.name in concerned])
+        return self.apply(node, files)
+
+    def _remove_then_add(self, node: SimConfigFollower, files: SimFiles) -> bool:
+        config = remove_moving_resources(node.head.config, files.config)
+        removal = SimFiles(config, node.head.files.changes | {next(self._change_ids)})
+        if not self.apply(node, removal):
+            return False
+        self.checker.count("move by removal")
+        console = self.rng.choice(self.servers)
+        self._repeat(lambda: console.head.files == removal and self.apply(console, files))
+        return True
+
+    def _edit_while_stopped(self, node: SimConfigFollower, files: SimFiles, names: Sequence[str]) -> bool:
+        machine = node.machine
+        for name in names:
+            machine.run_command(CommandVerb.STOP, group=name)
+        actions.wait(self.world, self.rng)
+
+        def start_groups() -> bool:
+            if machine.engine is None or machine.config.version.digest != files.digest:
+                return False
+            for group in files.config.groups:
+                machine.run_command(CommandVerb.START, group=group.name)
+            return True
+
+        self.checker.count("move after a stop")
+        self._repeat(start_groups)
+        return self.apply(node, files)
+
+    def _repeat(self, attempt: Callable[[], bool], remaining_ns: int = PATIENCE_NS) -> None:
+        """Call `attempt` while the run continues, until it returns True or the operator gives up."""
+        if not attempt() and remaining_ns > 0:
+            self.world.schedule(RETRY_NS, partial(self._repeat, attempt, remaining_ns - RETRY_NS))
+
+    def _stop_servers(self, servers: Sequence[SimConfigFollower]) -> None:
+        """Stop hbcored on the servers or cut their power, to prepare for a local change."""
+        for server in servers:
+            if self.rng.chance(0.5):
+                server.machine.request_shutdown()
+            elif server.machine.powered:
+                self.world.crash(server.machine, "power")
+        self.world.run(SHUTDOWN_WAIT_S)
 
     def _draw_files(self, node: SimConfigFollower) -> SimFiles:
         if len(node.history) > 1 and self.rng.chance(0.6 if self.world.swarm.enables("undo", 0.25) else 0.15):
@@ -133,11 +216,19 @@ class EditScenario:
         if node.has_edits:
             self.apply(node, node.files)
 
-    def apply_locally(self, node: SimConfigFollower) -> None:
-        """Run `config apply --local`."""
-        if node.has_edits and node.is_valid(node.files):
-            self.checker.count("version by --local")
-            node.commit(node.derive_edit(node.files, _find_newest_number(node) + 1))
+    def apply_locally(self, node: SimConfigFollower) -> bool:
+        """Run `config apply --local`. Return False if it is refused, or its confirmation would be false."""
+        if not node.has_edits or not node.is_valid(node.files):
+            return False
+        config = node.files.config
+        if is_structural(node.head.config.groups, config.groups):
+            if not all(_is_stopped(server.machine) for server in self.servers if server is not node):
+                return False
+            proposed = ProposedGroups(config.groups, config.auto_failback, local_only=True)
+            if node.machine.engine is not None and not _passes(require_admission, node.machine, proposed):
+                return False
+        self.checker.count("version by --local")
+        return node.commit(node.derive_edit(node.files, _find_newest_number(node) + 1))
 
     def apply(self, node: SimConfigFollower, files: SimFiles, *, force: bool = False) -> bool:
         """Begin a cluster-wide change, as `hbcore.admin.change.changeset` does. Return False if it is refused."""
@@ -149,32 +240,63 @@ class EditScenario:
             is_ancestor(other.head.ref, node.head.lineage) and other.files in (other.head.files, files)
             for other in reached
         )
-        if not (force or has_common_base) or not self._passes_preview(node, files, len(reached)):
+        if not (force or has_common_base) or not self._has_quorum(node):
+            return False
+        replaced = [other.head for other in reached] if force else [node.head]
+        diverged = [head for head in replaced if not is_ancestor(head.ref, node.head.lineage)]
+        old = node.head.config.groups
+        new = files.config.groups
+        proposed = ProposedGroups(
+            new,
+            files.config.auto_failback,
+            parent=node.head.ref if is_structural(old, new) else None,
+            superseded=tuple(head.ref for head in diverged),
+        )
+        if not _passes(forecast_change, node.machine, proposed):
             return False
         self.checker.count("version by --force" if force else "version by command")
-        replaced = [other.head for other in reached] if force else [node.head]
-        for head in replaced:
-            self.checker.give_up(head.files, files)
-        version = node.derive_edit(files, newest + 1, (head.ref for head in replaced))
-        first, *others = (other for other in reached if other.head.ref in {head.ref for head in replaced})
+        concerned = set(list_concerned_groups(old, new))
+        for head, groups in itertools.product(diverged, (old, new)):
+            concerned.update(list_concerned_groups(head.config.groups, groups))
+        parents = [head.ref for head in replaced]
+        if not concerned:
+            self._write(node, node.derive_edit(files, newest + 1, parents), parents)
+            return True
+        first = node.head
+        if diverged or not concerned.issubset(node.machine.omitted_groups):
+            first = node.derive_intermediate(sorted(concerned), newest + 1, parents)
+            self._write(node, first, parents)
+        self._repeat(partial(self._commit_second, node, files, first.ref, replace(proposed, parent=first.ref)))
+        return True
+
+    def _commit_second(
+        self, node: SimConfigFollower, files: SimFiles, first: ConfigVersion, proposed: ProposedGroups
+    ) -> bool:
+        """Commit a move if its groups have stopped, as `hbcore.admin.change.two_versions` does."""
+        if not node.can_reach(node) or node.head.ref != first or not _passes(require_admission, node.machine, proposed):
+            return False
+        if not all(is_ancestor(other.head.ref, node.head.lineage) for other in self.servers if node.can_reach(other)):
+            return False
+        self.checker.count("move in two versions")
+        self._write(node, node.derive_edit(files), [first])
+        return True
+
+    def _write(self, node: SimConfigFollower, version: SimVersion, parents: Sequence[ConfigVersion]) -> None:
+        """Commit the version on the first reachable node that has one of its parents, and soon on the others."""
+        targets = [other for other in self.nodes if node.can_reach(other) and other.head.ref in parents]
+        for target in targets:
+            self.checker.give_up(target.head.files, version.files)
+        first, *others = targets
         first.commit(version)
         for other in others:
             other.prepared = version if other in self.servers else None
             self.world.schedule(self.rng.duration_ns(0, 300), partial(_deliver, node, other, version))
-        return True
 
-    def _passes_preview(self, node: SimConfigFollower, files: SimFiles, reached_count: int) -> bool:
-        if node.machine.engine is None:
-            return False
+    def _has_quorum(self, node: SimConfigFollower) -> bool:
+        assert node.machine.engine is not None
         state = node.machine.engine.state
-        now_ns = node.machine.now
-        state.extend_steady_state(now_ns)
-        try:
-            forecast_change(state, ProposedGroups(files.config.groups, files.config.auto_failback), now_ns)
-        except CommandRefusedError:
-            return False
-        is_survivor = not state.uses_majority and runs_nothing(state, state.peer, now_ns)
-        return is_survivor or 2 * reached_count > len(self.nodes)
+        is_survivor = not state.uses_majority and off.runs_nothing(state, state.peer, node.machine.now)
+        return is_survivor or 2 * sum(map(node.can_reach, self.nodes)) > len(self.nodes)
 
     # -- Faults --------------------------------------------------------------------------------------------------------
 
@@ -192,6 +314,8 @@ class EditScenario:
                 self.world.crash(machine, "daemon")
             case "kill-pulse":
                 self.world.crash(machine, "pulse")
+            case "kill-hbcored":
+                machine.kill_hbcored()
             case "crash-point":
                 action = rng.choice(("power", "daemon", "pulse"))
                 machine.crash_point = CrashPoint(action, CRASH_EFFECTS, int(rng.uniform(0, 15)))
@@ -327,6 +451,8 @@ class EditScenario:
         if is_diverged and any(node.reports_divergence for node in self.nodes):
             chosen = self.rng.choice(self.servers)
             self.apply(chosen, chosen.files, force=True)
+        elif self.servers[0].machine.omitted_groups and self.rng.chance(0.5):
+            self.apply(self.servers[0], self.servers[0].files)  # ends an interrupted move
 
     def _has_converged(self) -> bool:
         """True if all nodes have applied the same version, and exactly its resources run, each group on one node."""
@@ -350,11 +476,31 @@ class EditScenario:
 def _vary_groups(groups: list[GroupDef], swarm: Swarm) -> list[GroupDef]:
     """Return the initial groups with the shapes that the run has enabled. The first has the database."""
     database, *others = groups
-    if swarm.enables("second-address", 0.35):
+    if swarm.enables("second-address", 0.7 if has_cross_group_edits(swarm) else 0.35):
         database = replace(database, resources=(*database.resources, ADDRESSES[2]))
     if others and swarm.enables("dependent-group", 0.3):
         others = [replace(group, runs_with=(database.name,), starts_after=(database.name,)) for group in others]
     return [database, *others]
+
+
+def _passes(
+    check: Callable[[EngineState, ProposedGroups, int], object], machine: SimMachine, proposed: ProposedGroups
+) -> bool:
+    """True unless the machine's daemon refuses the change."""
+    assert machine.engine is not None
+    machine.engine.state.extend_steady_state(machine.now)
+    try:
+        check(machine.engine.state, proposed, machine.now)
+    except CommandRefusedError as error:
+        machine.world.checker.count(f"refusal {error.code}")
+        return False
+    return True
+
+
+def _is_stopped(machine: SimMachine) -> bool:
+    """True if the machine is off, or has hbcored and its groups stopped."""
+    has_hbcored = machine.pulse is not None or machine.restart_pending
+    return not (has_hbcored or machine.kernel.services or machine.kernel.addresses)
 
 
 def _deliver(client: SimConfigFollower, target: SimConfigFollower, version: SimVersion) -> None:

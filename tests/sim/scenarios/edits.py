@@ -23,6 +23,7 @@ from hbcore.model.config import (
     HookEvent,
     Resource,
 )
+from hbcore.model.group_change import subtract
 from tests.support.sim.configs import DEVICE
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm
@@ -58,9 +59,9 @@ class EditKind(StrEnum):
     ADD_CONSTRAINT = auto()
 
 
-CROSS_GROUP_EDITS = {  # by weight. Most of them need the second group that a split creates.
-    EditKind.SPLIT: 10.0,
-    EditKind.TRANSFER: 4.0,
+CROSS_GROUP_EDITS = {  # by weight
+    EditKind.SPLIT: 4.0,
+    EditKind.TRANSFER: 10.0,
     EditKind.MERGE: 2.0,
     EditKind.CHANGE_ADDRESS: 1.0,
     EditKind.TOGGLE_EXCLUSIVE: 1.0,
@@ -78,10 +79,27 @@ def has_different_software(swarm: Swarm) -> bool:
     return swarm.enables("different-software", 0.12)
 
 
+def has_cross_group_edits(swarm: Swarm) -> bool:
+    return not has_different_software(swarm) and swarm.enables("cross-group", 0.35)
+
+
+def remove_moving_resources(old: ClusterConfig, new: ClusterConfig) -> ClusterConfig:
+    """Return `old` without the resources that leave their groups in `new`, and the groups that change `exclusive`."""
+    successors = {group.name: group for group in new.groups}
+    groups = []
+    for group in old.groups:
+        successor = successors.get(group.name)
+        if successor is not None and successor.exclusive == group.exclusive:
+            first, *rest = group.resources
+            kept = subtract(rest, subtract(rest, successor.resources))
+            groups.append(replace(group, resources=(first, *kept), runs_with=(), starts_after=()))
+    return replace(old, groups=tuple(groups))
+
+
 def _select_kinds(swarm: Swarm) -> list[EditKind]:
     if has_different_software(swarm):
         return swarm.sample("edits", (EditKind.ADD_SERVICE, EditKind.ADD_GROUP, EditKind.REMOVE_RESOURCE), least=2)
-    if swarm.enables("cross-group", 0.25):
+    if has_cross_group_edits(swarm):
         return list(swarm.select("edits", CROSS_GROUP_EDITS, least=2))
     return swarm.sample("edits", EditKind, most=4, least=2)
 

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import STANDBY_PROBE_NS
+from hbcore.engine.policy import moves
 from hbcore.engine.policy.admission import find_refusal
 from hbcore.engine.policy.maintenance import DUPLICATE, find_exit_obstacle, find_unfrozen_nodes
 from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions
@@ -41,6 +42,7 @@ from hbcore.model.config_sync import SyncAction, list_steps
 from hbcore.model.effects import Effect, RunOperation, WriteRecord
 from hbcore.model.events import ProposalChanged
 from hbcore.model.heartbeat import Proposal
+from hbcore.model.omission import derive_omissions
 from tests.sim.scenarios.actions import MISBEHAVIORS
 from tests.sim.scenarios.config_follower import bind_groups
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch, passes_checks
@@ -226,10 +228,29 @@ class LifecycleScenario:
         is_next = config.version.number == self.desired_config.version.number + 1
         if not is_next or server.config is not self.desired_config or server.engine is None:
             return False
-        server.engine.state.extend_steady_state(server.now)
-        if find_refusal(server.engine.state, config.groups, server.now):
+        state = server.engine.state
+        state.extend_steady_state(server.now)
+        concerned = moves.list_concerned(state, config.groups)
+        needs_omission = not all(map(state.is_omitted, concerned))
+        if find_refusal(state, config.groups, server.now, is_preview=needs_omission):
             return False
-        config = replace(config, overrides=bind_groups(server.config, config, server.kernel.stored.overrides))
+        stored = server.kernel.stored.overrides
+        if not needs_omission:
+            return self._load(server, replace(config, overrides=bind_groups(server.config, config, stored)))
+        version = replace(server.config.version, number=config.version.number)
+        omissions = derive_omissions(version, concerned, stored)
+        first = replace(server.config, version=version, overrides=(*server.config.overrides, *omissions))
+        if not self._load(server, first):
+            return False
+        self._complete_move(first, replace(config, version=replace(config.version, number=version.number + 1)))
+        return True
+
+    def _complete_move(self, first: ClusterConfig, second: ClusterConfig) -> None:
+        """Commit the second version of a move as soon as a server admits it, unless another edit comes first."""
+        if self.desired_config is first and not self.commit_config(self._fetch_rng.choice(self.servers), second):
+            self.world.schedule(FETCH_INTERVAL_NS, partial(self._complete_move, first, second))
+
+    def _load(self, server: SimMachine, config: ClusterConfig) -> bool:
         if not server.load_config(config):
             return False
         self.desired_config = self._versions[config.version] = config

@@ -164,7 +164,7 @@ def test_version_that_awaits_a_restart_outdates_the_node_if_it_changes_a_group(t
     observer = Observer()
     node = observer.node
     follower = create_follower(observer, tmp_path)
-    asyncio.run(follower._load([replace(node.config, version=SECOND, groups=() if differs else node.config.groups)]))
+    asyncio.run(follower._load(replace(node.config, version=SECOND, groups=() if differs else node.config.groups)))
     assert node.engine.state.is_outdated is differs
     observer.inputs.config.committed = SECOND.number
     observer.inputs.config.progress = ProgressTracker()  # the period of the change has ended

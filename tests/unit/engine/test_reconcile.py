@@ -327,8 +327,6 @@ def test_owner_recovers_its_group_while_a_new_resource_waits(base: ClusterConfig
     assert cluster.run(2) == "-db +db +web"
 
 
-
-
 def interrupt_network(cluster: Cluster) -> None:
     """Isolate all nodes until node1 has lost its address. The outage ends when the simulation continues."""
     cluster.operations.clear()

@@ -6,10 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.policy import replication
-from hbcore.model.config import ClusterConfig, ConfigVersion
+from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.events import ReplicaChanged
 from hbcore.model.replication import DiskState
 from tests.support.engine.replicated import GROUP, ReplicatedSim, replicated_config
+from tests.support.sim.cluster.daemon import AgentBehavior
 
 RENAMED = "renamed"
 
@@ -29,7 +30,8 @@ def with_agent(config: ClusterConfig, agent: str) -> ClusterConfig:
 
 def test_handler_is_answered_while_its_resource_is_in_two_groups() -> None:
     sim = ReplicatedSim(replicated_config())
-    sim.node(1).load_config(rename_group(sim))  # the old group keeps running, because node2 lacks the version
+    sim.node(1).agents = dict.fromkeys(sim.volume.users, AgentBehavior(stop_ns=10 * SECOND))
+    sim.node(1).load_config(rename_group(sim))
     sim.run(1)
     sim.cut_replication()
     sim.run(4)

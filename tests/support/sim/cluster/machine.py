@@ -25,6 +25,7 @@ from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
+from hbcore.model.omission import list_omitted
 from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
 from tests.support.sim.cluster.drbd import SimReplica
@@ -155,6 +156,11 @@ class SimMachine:
     def awake(self) -> bool:
         """True if the machine is powered on, not paused, and hbcored is not frozen."""
         return self.powered and not self.paused and not self.frozen
+
+    @property
+    def omitted_groups(self) -> list[str]:
+        """The groups that the loaded version keeps stopped, because the next one is to move their resources."""
+        return list_omitted(self.config.version, (*self.config.overrides, *self.kernel.stored.overrides))
 
     def lacks_agent(self, *groups: GroupDef) -> bool:
         """True if the agent of a resource in one of the groups is not installed."""

@@ -50,6 +50,7 @@ class LivenessChecker:
         may_apply = self._commands.may_apply
         return not (
             may_apply(machine, CommandVerb.STOP, group.name)
+            or group.name in machine.omitted_groups
             or may_apply(machine, CommandVerb.STANDBY, machine.name)
             or may_apply(machine, CommandVerb.MAINTENANCE_ON)
             or self._history.has_unresolved_fence(machine)
@@ -97,8 +98,7 @@ class LivenessChecker:
             return []
         if len(live) == len(members):
             return candidates
-        is_edited = any(machine.config.version != config.version for machine in members)
-        needs_fencing = group.exclusive or not config.trusts_arp or is_edited
+        needs_fencing = group.exclusive or not config.trusts_arp
         if needs_fencing and not all(_can_be_fenced(one, config) for one in members if not one.powered):
             return []
         if config.uses_majority:

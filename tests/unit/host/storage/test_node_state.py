@@ -23,7 +23,7 @@ from hbcore.model.override import Override
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 STORED = StoredState(
-    (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, (4, 5)), StoredGroup("named", 3)),
+    (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, "node1"), StoredGroup("named", 3)),
     (Override("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
     (b"\x02hb\x00\x00\x02",),
     ("192.168.100.2",),
