@@ -95,7 +95,7 @@ class Cluster(MajorityChecker):
         stopped = {group.name for group in self.config.groups} & set(list_concerned_groups(self.config.groups, groups))
         for name in sorted(stopped):
             assert self.second.run_command(CommandVerb.STOP, group=name) == ""
-        self.run(5)  # past the time for which a former owner claims nothing
+        self.run(7)  # past the time for which a former owner claims nothing
         if isolated is not None:
             self.isolate(isolated)
         self.commit(layout, without=isolated)
