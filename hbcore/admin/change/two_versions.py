@@ -58,10 +58,11 @@ def extend_preview(preview: DraftResult, draft: Changeset) -> DraftResult:
     if not running:
         return preview
     names = [group.display_name for group in running]
+    successors = {old: new for new, old in draft.group_match.predecessors.items()}  # the preview has the new names
     commands = "; ".join(f"hbctl group stop {name}" for name in names)
     return replace(
         preview,
-        stops=[group.name for group in running],
+        stops=[successors.get(group.name, group.name) for group in running],
         steps=[*preview.steps, make_message("review-two-versions")],
         unconfirmed=make_message("change-needs-stop", groups=", ".join(names), commands=commands),
     )

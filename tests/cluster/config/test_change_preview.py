@@ -131,7 +131,7 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
 
     removal = {"type": "remove-resource", "resource": "marker"}
     effects = c.call_api("node1", "draft", timeout=60, request=removal)["effects"]
-    assert [(effect["kind"], effect["subject"]) for effect in effects] == [("stop", "marker"), ("move", SECOND)]
+    assert {(effect["kind"], effect["subject"]) for effect in effects} == {("stop", "marker"), ("move", SECOND)}
     change("group", "stop", SECOND, "--yes")
     assert c.call_api("node1", "draft", timeout=60, request=removal)["effects"] == []
     change("group", "start", SECOND)

@@ -139,3 +139,19 @@ def test_identical_files_become_two_versions_without_a_tunnel(yaml: str) -> None
         assert command is None or command.result()["version"] == 3
         until(lambda: (list_versions(c), list_running(c)) == ([3, 3], ["node2"]), 60)
         assert {(c.directory(node, "config") / "haresources").read_text() for node in NODES} == {AFTER}
+
+
+@pytest.mark.slow
+def test_forced_version_omits_the_groups_in_which_a_diverged_node_has_the_resource() -> None:
+    with start_pair() as c:
+        for node in NODES:
+            c.kill(node, "pulse", "TERM")
+        until(lambda: not any(c.pids(node, "hbcore") for node in NODES), 60)
+        for node, text in zip(NODES, (f"{BEFORE}# edited\n", AFTER), strict=True):
+            write_file(c.directory(node, "config") / "haresources", text)
+            run(c, "config apply --local --others-stopped --yes", node=node)
+        for node in NODES:
+            start_hbcored(c, node)
+        until(lambda: "alarm-config-diverged" in c.hbctl("node2", "health", "--json").out, 60)
+        assert run(c, "config apply --force --yes", node="node2")["version"] == 4
+        until(lambda: list_running(c) == ["node2"], 60)
