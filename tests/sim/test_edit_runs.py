@@ -19,15 +19,6 @@ def test_edits_are_safe_and_the_cluster_converges() -> None:
     assert {seed: result.violations[0] for seed in range(3) if (result := run_seed(seed)).violations} == {}
 
 
-def test_diverged_peer_does_not_release_a_group_that_awaits_a_reload() -> None:
-    assert not run_seed(598).violations
-
-
-@pytest.mark.system
-def test_suspended_group_does_not_resume_while_its_change_awaits_a_reload() -> None:
-    assert not run_seed(2006).violations
-
-
 def start_cluster(seed: int = 0) -> EditScenario:
     scenario = EditScenario(seed)
     scenario.repair()

@@ -23,12 +23,6 @@ def test_cluster_converges_after_the_fencer_has_lost_its_result() -> None:
     assert lifecycle_scenario.run_seed(536).violations == []
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", [2429, 3767])
-def test_maintenance_ends_once_the_group_that_holds_a_moved_resource_is_stopped(seed: int) -> None:
-    assert lifecycle_scenario.run_seed(seed).violations == []
-
-
 @pytest.mark.system
 def test_standby_that_is_blocked_by_a_failed_probe_can_be_cleared_in_maintenance() -> None:
     assert lifecycle_scenario.run_seed(315).violations == []

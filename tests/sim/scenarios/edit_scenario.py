@@ -101,7 +101,7 @@ class EditScenario:
         ]
         self.servers = self.nodes[: len(servers)]
         self._change_ids = itertools.count(1)
-        longest_stop_ms = 3_000 if swarm.enables("slow-stops", 0.3) else 800
+        longest_stop_ms = 5_000 if _removes_then_adds(swarm) or swarm.enables("slow-stops", 0.2) else 800
         for node in self.nodes:
             node.peers = {other.machine.name: other for other in self.nodes if other is not node}
             node.has_tunnel = rng.chance(0.95)
@@ -113,7 +113,7 @@ class EditScenario:
     def edit(self) -> None:
         """Make an edit by command or by hand on one server, by hand on all nodes, or another one on each server."""
         rng = self.rng
-        if self.world.swarm.enables("commands-only", 0.4):
+        if _removes_then_adds(self.world.swarm) or self.world.swarm.enables("commands-only", 0.4):
             self._edit_by_command()
             return
         if rng.chance(0.15):
@@ -151,7 +151,7 @@ class EditScenario:
         swarm = self.world.swarm
         old = node.head.config.groups
         concerned = list_concerned_groups(old, files.config.groups)
-        if concerned and swarm.enables("remove-then-add", 0.45):
+        if concerned and _removes_then_adds(swarm):
             return self._remove_then_add(node, files)
         if concerned and swarm.enables("stop-edit-start", 0.3):
             return self._edit_while_stopped(node, files, [group.name for group in old if group.name in concerned])
@@ -473,11 +473,18 @@ class EditScenario:
         return sorted(running) == [group.name for group in config.groups]
 
 
+def _removes_then_adds(swarm: Swarm) -> bool:
+    """True if each move is two commands. Stops are slow, so only the refusal of the second one orders them."""
+    return has_cross_group_edits(swarm) and swarm.enables("remove-then-add", 0.45)
+
+
 def _vary_groups(groups: list[GroupDef], swarm: Swarm) -> list[GroupDef]:
     """Return the initial groups with the shapes that the run has enabled. The first has the database."""
     database, *others = groups
     if swarm.enables("second-address", 0.7 if has_cross_group_edits(swarm) else 0.35):
-        database = replace(database, resources=(*database.resources, ADDRESSES[2]))
+        resources = list(database.resources)
+        resources.insert(1 if swarm.enables("address-stops-last", 0.7) else len(resources), ADDRESSES[2])
+        database = replace(database, resources=tuple(resources))
     if others and swarm.enables("dependent-group", 0.3):
         others = [replace(group, runs_with=(database.name,), starts_after=(database.name,)) for group in others]
     return [database, *others]

@@ -49,7 +49,7 @@ class Cluster(MajorityChecker):
     """A simulated cluster in which no service or address may start while it runs anywhere.
 
     A layout is written as in haresources, with "|" between the groups. The group that begins with "ip2" prefers node2.
-    A group is exclusive if it has "db" or "fs", unless it ends with "~". One that ends with "!" runs only on node1.
+    A group is exclusive if it has "db" or "fs", unless it ends with "~".
 
     Attributes:
         operations: The starts and stops since the last commit, such as "-db +db:new". Those on node2 end with "@2".
@@ -73,11 +73,9 @@ class Cluster(MajorityChecker):
     def build(self, layout: str, policy: ResourcePolicy = POLICY) -> ClusterConfig:
         groups = []
         for line in layout.split("|"):
-            resources = tuple(build_resource(word, policy) for word in line.strip("~! ").split())
+            resources = tuple(build_resource(word, policy) for word in line.strip("~ ").split())
             name = resources[0].name
             prefer = sorted(self.config.resource_nodes, key=lambda node: name == "ip2" and node != "node2")
-            if "!" in line:
-                prefer = ["node1"]
             exclusive = ("db" in line or "fs" in line) and "~" not in line
             groups.append(GroupDef(name, tuple(prefer), resources, exclusive))
         return replace(self.config, groups=tuple(groups), version=ConfigVersion(self.config.version.number + 1))
@@ -344,6 +342,14 @@ def test_outdated_group_resumes_after_an_outage(base: ClusterConfig, after: str)
     cluster.run(3)
     interrupt_network(cluster)
     assert [step for step in cluster.run(6).split() if "@" not in step] == ["-ip", "+ip"]
+
+
+def test_outdated_node_does_not_resume_a_group_of_which_nothing_runs(base: ClusterConfig) -> None:
+    cluster = boot_cluster(base, "ip alias")
+    cluster.commit("ip", without=cluster.first)
+    cluster.run(1)
+    interrupt_network(cluster)
+    assert "+alias" not in cluster.run(3)
 
 
 def test_groups_resume_while_the_nodes_have_diverged(base: ClusterConfig) -> None:
