@@ -159,6 +159,8 @@ class EditScenario:
 
     def _remove_then_add(self, node: SimConfigFollower, files: SimFiles) -> bool:
         config = remove_moving_resources(node.head.config, files.config)
+        if not config.groups:  # `draw_edit` needs one
+            return self.apply(node, files)
         removal = SimFiles(config, node.head.files.changes | {next(self._change_ids)})
         if not self.apply(node, removal):
             return False
