@@ -93,7 +93,7 @@ class Changeset(Struct, frozen=True):
         known_predecessors: The `GroupMatch.predecessors` that the command states, and that need no matching.
         concerned: The groups that an intermediate version must omit first (`hbcore.admin.change.two_versions`).
         omitted: If this is that intermediate version, those groups.
-        resumed: The groups that `parent` omits, if the change is to be committed for their sake too.
+        resumed: The groups that `parent` omits. They may start again with this change.
     """
 
     store: VersionStore

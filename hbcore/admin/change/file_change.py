@@ -68,8 +68,7 @@ def plan_file_change(
             predecessors=predecessors,
         )
         prepared = two_versions.add_concerned(prepared)
-        if prepared.concerned or policy is not EditPolicy.REFUSE:
-            prepared = two_versions.add_resumed(prepared)
+        prepared = two_versions.add_resumed(prepared, policy)
         return msgspec.structs.replace(prepared, restore=restore)
 
     def complete(plan: ChangePlan) -> ChangePlan:

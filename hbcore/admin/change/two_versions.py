@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.admin.change import identities
-from hbcore.admin.change.changeset import Changeset, is_host_config
+from hbcore.admin.change.changeset import Changeset, EditPolicy, is_host_config
 from hbcore.admin.dispatch import AdminContext
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.changes import DraftResult
@@ -41,12 +41,20 @@ def add_concerned(draft: Changeset) -> Changeset:
     return replace(draft, concerned=tuple(sorted(names)))
 
 
-def add_resumed(draft: Changeset) -> Changeset:
-    """Return the changeset with `resumed`."""
+def add_resumed(draft: Changeset, policy: EditPolicy) -> Changeset:
+    """Return the changeset with `resumed`.
+
+    Raises:
+        ControlError: The command would succeed with "no changes", and leave the omitted groups stopped. Only
+            `config apply` commits unchanged files, because the other change may still be in progress.
+    """
     if not is_host_config(draft.store.config_dir):
         return draft
     head = draft.store.read_committed()
-    return replace(draft, resumed=tuple(list_omitted(head.ref, identities.read_overrides(head).all())))
+    omitted = tuple(list_omitted(head.ref, identities.read_overrides(head).all()))
+    if omitted and policy is EditPolicy.REFUSE and not draft.needs_commit:
+        raise ControlError("change-still-incomplete", version=head.number)
+    return replace(draft, resumed=omitted)
 
 
 def extend_preview(preview: DraftResult, draft: Changeset) -> DraftResult:

@@ -184,6 +184,9 @@ def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
         raise ControlError("undo-invalid")
     current = context.read_files()
     version = _get_version(context, int(request.id))
+    if list_omitted(version.ref, version.overrides):
+        is_latest = version.ref == context.store.read_committed().ref
+        raise ControlError("change-still-incomplete" if is_latest else "undo-intermediate", version=version.number)
     if not version.undo_record:
         raise ControlError("undo-unsupported", version=version.number)
     later = [other for other in context.store.list_versions() if other.number > version.number]

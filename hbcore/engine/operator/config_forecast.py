@@ -127,10 +127,11 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
-        if name in concerned and source and target == source:
+        restarts_whole = name in concerned and bool(source) and target == source
+        if restarts_whole:
             steps.append(PlanStep("move", name, source, source))
         if future.is_enabled(name):
-            steps += _forecast_resources(state, group.definition, proposed, current, target)
+            steps += _forecast_resources(state, group.definition, proposed, current, target, whole=restarts_whole)
     for name in current:
         if name in concerned or _interrupts_services(state.groups[name], future):
             planned = {step.subject for step in steps if not step.group}
@@ -187,9 +188,12 @@ def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
 
 
 def _forecast_resources(
-    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str
+    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, *, whole: bool
 ) -> Iterator[PlanStep]:
-    """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
+    """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere).
+
+    With `whole`, its unchanged resources restart too.
+    """
     old = state.groups[new.name].definition if current.get(new.name) else None
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())
@@ -207,7 +211,7 @@ def _forecast_resources(
             is_from_here = get_kind(resource) in map(get_kind, stops)
             source = owner if is_from_here else sources[get_kind(resource)]
             yield PlanStep("move", resource.name, source, node, group=new.name)
-        elif resource.identity in {stopped.identity for stopped in stops}:
+        elif resource.identity in {stopped.identity for stopped in stops} or (whole and resource not in added):
             yield PlanStep("move", resource.name, owner, owner, group=new.name)
         elif old and resource in added:
             yield PlanStep("start", resource.name, node, group=new.name)

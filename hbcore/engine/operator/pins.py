@@ -4,7 +4,8 @@ A pin is a pending move until the group has started on its node, and a preferenc
 the latest pin that has become a preference: its value is that pin's version, its author the pinned node, and it has
 the same reason and expiry. It outlasts that pin during a later move, so that canceling the move can restore the pin.
 
-An undo returns a group to a node with a temporary pin, which is a move that is canceled even if it succeeds.
+An undo, or a change in two versions, returns a group to a node with a temporary pin. That is a move that is canceled
+even if it succeeds.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from hbcore.model.override import Override
 
 PIN_OVERRIDE, MOVED_OVERRIDE = "pin", "moved"
 # The authors that mark a temporary pin. After the second, the group's automatic failback is suspended.
-RETURN_AUTHOR, HELD_RETURN_AUTHOR = "hbctl undo", "hbctl undo (failback held)"
+RETURN_AUTHOR = "hbctl (temporary)"
+HELD_RETURN_AUTHOR = "hbctl (temporary, held)"
 
 
 def is_move_pending(overrides: OverrideSet, group: str) -> bool:
@@ -37,7 +39,7 @@ def set_pin(
 
 
 def is_returning(overrides: OverrideSet, group: str) -> bool:
-    """True if the group has the temporary pin of an undo."""
+    """True if the group has a temporary pin."""
     pin = overrides.get(PIN_OVERRIDE, group)
     return pin is not None and bool(pin.value) and pin.by in (RETURN_AUTHOR, HELD_RETURN_AUTHOR)
 

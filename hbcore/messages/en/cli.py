@@ -207,7 +207,8 @@ MESSAGES: dict[str, str] = {
     "group-last-resource": "{group} would have no resources left. To delete it, run `hbctl group delete {group}`.",
     "review-refused": "Nothing was written: the new configuration has errors.",
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
-    "node that has quorum. If the other nodes are down for good, see `hbctl cluster force-quorum`",
+    "node that has quorum. If the other nodes are stopped, start them, or edit the files and run `hbctl config apply "
+    "--local`. If they are down for good, see `hbctl cluster force-quorum`",
     "change-peer-unknown": "{node} is unreachable and may be running, so the configuration cannot be changed. Restore "
     "the connection, or make sure that it is off and run `hbctl fence confirm {node}`",
     "review-down": "{node} is down. It will get the change when it rejoins; until then, new groups cannot fail over "
@@ -253,6 +254,8 @@ MESSAGES: dict[str, str] = {
     "review-changed": "{name} was changed by someone else in the meantime.",
     "undo-unsupported": "Version {version} cannot be undone. Only a change that hbctl made can, unless it added or "
     "removed a node. See `hbctl config history`.",
+    "undo-intermediate": "Version {version} only stopped groups for the next version. Undo that one instead; see "
+    "`hbctl config history`.",
     "undo-invalid": "This is not an undo ID of this cluster. Copy the whole ID that the command has printed.",
     "undo-changed": "The command cannot be undone, because {subject} has changed since.",
     "undo-already": "everything is as it was before the command",

@@ -129,6 +129,8 @@ MESSAGES: dict[str, str] = {
     "there by hand, and run `hbctl group cleanup {group}`.",
     "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Repeat the command, or run "
     "`hbctl config apply` to continue with the files as they are. Cause: {reason}",
+    "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "
+    "incomplete. To start them with the files as they are, run `hbctl config apply`.",
     "change-move-with-ha-cf": "This change needs two versions, so it cannot include a manual edit of ha.cf. Undo "
     "that edit, repeat the command, and then change ha.cf.",
     "review-timing-first": "Step 1 of 2: intermediate timing.",

@@ -48,7 +48,7 @@ MESSAGES: dict[str, str] = {
     "tui-output-none": "No script has run since the daemons started.",
     "tui-change-validating": "Validating the change on all nodes ...",
     "tui-change-errors": "Validation failed: the change cannot be applied.",
-    "tui-change-done": "Configuration applied on all nodes ({elapsed}).",
+    "tui-change-done": "Configuration applied ({elapsed}).",
     "tui-plan-loading": "Requesting the plan from {node} ...",
     "tui-plan-refused": "Refused: {reason}",
     "tui-plan-changed": "The cluster state changed. Review the updated plan, then press y.",

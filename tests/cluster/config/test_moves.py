@@ -118,7 +118,12 @@ def test_interruption_between_the_versions_is_critical_until_an_operator_continu
         assert edited.read_text() == AFTER
         if is_abandoned:
             run(c, "config discard --yes")
+            for line in ("config rollback 1", "undo 2", f"group edit {VIP} --prefer node1"):
+                assert run(c, f"{line} --yes", code=1)["error"]["code"] == "change-still-incomplete"
+            unrelated = run(c, f"group edit {SECOND} --name web --dry-run")
+            assert [step["code"] for step in unrelated["steps"]] == ["review-resumes"]
         run(c, "config apply --yes")
+        assert run(c, "undo 2 --yes", code=1)["error"]["code"] == "undo-intermediate"
         assert list_versions(c) == [3, 3]
         assert edited.read_text() == (BEFORE if is_abandoned else AFTER)
         until(lambda: len(list_running(c)) == 1 and c.hbctl("node1", "health").code == 0, 60)

@@ -103,6 +103,16 @@ def test_new_drbd_group_is_forecast_to_start(nodes: int, witnesses: int, preferr
     assert forecast(sim, ProposedGroups((*groups, new), True)) == [("start", new.name, preferred, "")]
 
 
+def test_forecast_of_a_move_lists_the_restart_of_unchanged_resources() -> None:
+    config = build_cluster(2)
+    nodes = config.resource_nodes
+    before = (make_group("a", nodes, "a1", "a2"), make_group("b", nodes, "b1", "x"))
+    after = (make_group("a", nodes, "a1", "a2", "x"), make_group("b", nodes, "b1"))
+    steps = forecast(MajoritySim(replace(config, groups=before)), ProposedGroups(after, True))
+    restarted = {subject for kind, subject, node, to in steps if kind == "move" and node == to}
+    assert restarted == {"a", "a1", "a2", "x", "b", "b1"}
+
+
 def test_forecast_follows_standby_and_the_overrides_of_a_group_with_a_new_first_resource() -> None:
     sim = start_cluster(3, 0)
     a, b = sim.node(1).config.groups
