@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.leases import RenewalResults, RenewalSteps, run_renewals
@@ -25,7 +25,6 @@ from hbcore.model.renewal import GateUpdate, RenewalResult
 CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
 # A permanent IPv6 address could not be given a lifetime again. The kernel's route timers overflow after 497 days.
 MAINTENANCE_LIFETIME_S = 365 * 24 * 3600
-INFINITE_LIFETIME_S = 0xFFFFFFFF
 
 
 class GuardRenewer:
@@ -73,35 +72,19 @@ class GuardRenewer:
         installed_ips = set(installed)
         self._install(binding for binding in placements if binding.ip in installed_ips)
 
-    def set_placements(self, placements: Sequence[AddressBinding], serving: Container[str] = ()) -> list[str]:
+    def set_placements(self, placements: Sequence[AddressBinding]) -> list[str]:
         """Replace the bindings of all groups' addresses to interfaces.
-
-        Args:
-            placements: The new bindings.
-            serving: The groups whose addresses may carry traffic. If one has become exclusive, its addresses lose
-                their gates and lifetimes without an interruption.
 
         Returns:
             The groups that have gained a gated address. Its gate is closed, so a plain renewal would be rejected.
         """
         previous = [binding for bindings in self._placements.values() for binding in bindings]
         gated = {(binding.group, binding.ip) for binding in previous if binding.gated}
-        expiring = {(binding.group, binding.ip) for binding in previous if binding.valid_lifetime_s}
         self._placements, self._leases = {}, {}
         for binding in placements:
             self._placements.setdefault(binding.group, []).append(binding)
         self._removed &= {binding.ip for binding in placements}
-        permanent = [binding for binding in placements if binding.group in serving and not binding.valid_lifetime_s]
-        if changed := [binding for binding in permanent if (binding.group, binding.ip) in expiring]:
-            self._make_permanent(changed)
         return [binding.group for binding in placements if binding.gated and (binding.group, binding.ip) not in gated]
-
-    def _make_permanent(self, placements: Sequence[AddressBinding]) -> None:
-        ips = [binding.ip for binding in placements]
-        self._guard.remove_gates(ips)
-        self.on_gates_removed(ips)
-        addresses = [_to_netlink_address(binding) for binding in placements]
-        self._submit(f"permanent {ips}", lambda: self._refresh({INFINITE_LIFETIME_S: addresses}))
 
     def _install(self, placements: Iterable[AddressBinding]) -> None:
         gates = [Gate(binding.ip, binding.arp_only) for binding in placements]

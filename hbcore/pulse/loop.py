@@ -490,8 +490,7 @@ class PulseLoop:
                 case PublishReport() | SetLeases() | ReportEvidence():
                     self._execute(self._core.handle_daemon_message(now, message))
                 case protocol.SetAddresses(placements):
-                    leases = self._core.leases
-                    leases.mark_for_reopen(self._gates.set_placements(placements, leases.list_serving_groups()))
+                    self._core.leases.mark_for_reopen(self._gates.set_placements(placements))
                 case protocol.SetConfig(config):
                     self._set_config(config)
                     pipe.send(protocol.ConfigAccepted())

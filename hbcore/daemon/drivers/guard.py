@@ -111,7 +111,7 @@ class GateManager:
     def release_gates(self, previous: Sequence[GroupDef]) -> None:
         """Give up the gates that the `previous` definitions needed, and the current ones do not.
 
-        Pulse must have the new bindings. It removes the gates of a running group that has become exclusive.
+        Pulse must have the new bindings.
         """
         ips = {address.ip for group in previous if group.is_gated for address in group.addresses}
         ips -= {gate.ip for gate in self._find_gates(ips)}

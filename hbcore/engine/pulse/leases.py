@@ -398,10 +398,6 @@ class LeaseTable:
         )
         return min((lease.until_ns for lease in active), default=NEVER)
 
-    def list_serving_groups(self) -> set[str]:
-        """Return the groups whose addresses may carry traffic, because of a valid lease or of maintenance."""
-        return {name for name, lease in self.by_group.items() if not lease.expired_ns}.union(self.frozen)
-
     def non_exclusive_groups(self) -> dict[int, str]:
         """Map wire ID to name for the leased groups that are non-exclusive and have addresses."""
         return {lease.spec.wire_id: lease.spec.group for lease in self.by_group.values() if lease.spec.removable}

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import socket
-import subprocess
 from collections.abc import Collection
 
 from msgspec.structs import replace
@@ -22,8 +20,8 @@ from hbcore.model.renewal import RenewalResult
 from hbcore.model.timing import compute_lease_timing
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_renewal import TOKEN_NS, WEB, make_renewer, renew_lease
-from tests.support.net.guard_testbed import OTHER4, V4, V6, foreign_guard_table, nft, ruleset
-from tests.support.net.netns import in_namespace, ip
+from tests.support.net.guard_testbed import OTHER4, V4, foreign_guard_table, nft, ruleset
+from tests.support.net.netns import in_namespace
 
 LONG_TIMING = Timing(deadtime_ns=TOKEN_NS)
 
@@ -173,23 +171,3 @@ def test_address_that_joins_a_running_group_is_opened_with_its_lease() -> None:
     assert renew_lease(pulse, fresh=True) is RenewalResult.DONE
     assert pulse.set_placements([second]) == []
     assert renew_lease(pulse, fresh=False) is RenewalResult.DONE
-
-
-@in_namespace
-def test_only_a_serving_group_that_becomes_exclusive_loses_its_gates_and_lifetimes() -> None:
-    ip("link add eth0 type veth peer name eth1")
-    index = socket.if_nametoindex("eth0")
-    bindings = [
-        AddressBinding(group, index, address, 24, gated=True, valid_lifetime_s=600)
-        for group, address in (("web", V4), ("web", V6), ("expired", OTHER4))
-    ]
-    for binding in bindings:
-        ip(f"address add {binding.ip}/24 dev eth0 valid_lft 600 preferred_lft 600")
-    pulse = GuardRenewer(run_inline)
-    pulse.set_placements(bindings)
-    pulse.renew([LeaseRenewal(group, clock.now_ns() + TOKEN_NS, True) for group in ("web", "expired")], TOKEN_NS)
-    pulse.set_placements([replace(binding, gated=False, valid_lifetime_s=0) for binding in bindings], {"web"})
-    pulse.close_gates(["web"])
-    assert pulse.is_intact() and Guard().list_gated_addresses() == {OTHER4}
-    permanent = subprocess.check_output(["ip", "address", "show", "permanent"], text=True)
-    assert [f"{binding.ip}/" in permanent for binding in bindings] == [True, True, False]

@@ -211,14 +211,7 @@ class SimDaemon:
         self._health_checks.update(self.engine)
         if self._inspected_groups != self.engine.definitions:
             self._inspected_groups = self.engine.definitions
-            self._ungate_exclusive_groups()
             self.inspect_host()
-
-    def _ungate_exclusive_groups(self) -> None:
-        """Stop guarding the serving groups that have become exclusive, as pulse does when it gets their bindings."""
-        if (pulse := self.machine.pulse) is not None:
-            exclusive = {group.name for group in self.engine.definitions if group.exclusive}
-            self.machine.kernel.gated_groups -= exclusive & pulse.core.leases.list_serving_groups()
 
     def _poll_wall_clock(self) -> None:
         """Report the wall clock, as hbcored does periodically, if that makes an override expire."""
