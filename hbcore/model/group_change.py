@@ -6,7 +6,7 @@ The engine acts on these results, and previews show them.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from itertools import product, takewhile
 
 from hbcore.model.config import GroupDef, Resource
@@ -132,19 +132,16 @@ def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
 
 def hash_services(group: GroupDef) -> int:
     """Return a number that changes with the group's services, their parameters and its `exclusive`."""
-    return _hash(([resource.identity for resource in group.resources if resource.is_service], group.exclusive))
+    services = [resource.identity for resource in group.resources if resource.is_service]
+    return zlib.crc32(ascii((services, group.exclusive)).encode())
 
 
-def list_resource_keys(resources: Iterable[Resource]) -> set[int]:
-    """Return numbers for the addresses and services that the resources use, to compare them across groups."""
-    keys = set()
+def list_resource_keys(resources: Iterable[Resource]) -> set[Hashable]:
+    """Return the IP addresses and the `service_id`s of the resources, to compare them across groups."""
+    keys: set[Hashable] = set()
     for resource in resources:
         if resource.address is not None:
-            keys.add(_hash(resource.address.ip))
+            keys.add(resource.address.ip)
         elif resource.is_service:
-            keys.add(_hash(resource.service_id))
+            keys.add(resource.service_id)
     return keys
-
-
-def _hash(value: object) -> int:
-    return zlib.crc32(ascii(value).encode())

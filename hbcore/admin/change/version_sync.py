@@ -342,7 +342,7 @@ def _require_valid(findings: Iterable[ConfigFinding]) -> None:
 def _load_committed(store: VersionStore, snapshot: StoreSnapshot) -> ClusterConfig:
     """Return the newest version. Raises ControlError if it is invalid."""
     head = snapshot.committed
-    files = members.select_in_effect(snapshot) | select_shared(head.files)
+    files = members.select_in_effect(snapshot)
     loaded = load_config(store.config_dir, get_local_node_name(), files)
     if loaded.config is None:
         _require_valid(map(problem_to_api, loaded.problems))

@@ -38,7 +38,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import dependents, health
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import SECOND
@@ -548,4 +548,4 @@ def _locate_config_mismatch(state: EngineState) -> str:
 def _is_down(peer: PeerView, group: Group) -> bool:
     """True if the peer reports the group as stopped or failed."""
     report = peer.group_report(group.wire_id)
-    return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
+    return report is not None and report.state in STOPPED_STATES

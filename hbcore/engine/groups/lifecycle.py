@@ -718,9 +718,8 @@ class GroupLifecycle:
             return self._probe(due, Operation.PROBE, now_ns, next_op) or self._next_standby_probes(now_ns, next_op)
         if self.phase is GroupPhase.MAINTENANCE:
             due = [entry for entry in self.resources if not entry.op and now_ns >= entry.next_monitor_ns]
-            return self._probe(
-                [entry for entry in due if entry.deferral is not Deferral.UNPROBED], Operation.MONITOR, now_ns, next_op
-            )
+            due = [entry for entry in due if entry.deferral is not Deferral.UNPROBED]
+            return self._probe(due, Operation.MONITOR, now_ns, next_op)
         if self.phase in ACTIVE_PHASES and self.has_obsolete:
             return self._stop_next_batch([entry for entry in self.resources if entry.is_obsolete], now_ns, next_op)
         if self.phase in ACTIVE_PHASES and may_probe and (probes := self._next_deferred_probes(now_ns, next_op)):
@@ -766,9 +765,8 @@ class GroupLifecycle:
         watched = [entry for entry in self.resources if entry.is_expected_stopped]
         for entry in watched:
             if not entry.next_monitor_ns:
-                entry.schedule_monitor(
-                    now_ns, EARLY_MONITOR_NS if entry.stop_evidence is StopEvidence.UNVERIFIED else STANDBY_PROBE_NS
-                )
+                is_unverified = entry.stop_evidence is StopEvidence.UNVERIFIED
+                entry.schedule_monitor(now_ns, EARLY_MONITOR_NS if is_unverified else STANDBY_PROBE_NS)
             elif entry.next_monitor_ns <= now_ns and (entry.is_shared or not entry.resource.is_monitored):
                 entry.finding = None
                 entry.schedule_monitor(now_ns, STANDBY_PROBE_NS)

@@ -56,9 +56,9 @@ class Purpose(Enum):
 
     ASSUME_IDLE = auto()  # rely on it running no group of any version
     ASSUME_POWERED_OFF = auto()  # rely on nothing running there, even if started by hand
-    SKIP_FENCING = auto()
+    SKIP_FENCING = auto()  # regard it as fenced already, also in the status
     TAKE_OVER = auto()  # withdraw a vote from it, and start its exclusive group
-    TAKE_OVER_IN_PAIR = auto()
+    TAKE_OVER_IN_PAIR = auto()  # start its groups in two-node mode
     FORCE_QUORUM = auto()  # start exclusive groups without a majority
     RECONFIGURE = auto()  # change the node list or lengthen the leases
     STOP_WAITING = auto()  # no longer expect it to answer

@@ -47,7 +47,13 @@ from hbcore.engine.policy.target_placement import (
     place_groups,
 )
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
+from hbcore.engine.state import (
+    FORCED_QUORUM_OVERRIDE,
+    IGNORE_ARP_OVERRIDE,
+    STOPPED_STATES,
+    EngineState,
+    definition_differs,
+)
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
     SUSPENSION_REASON,
@@ -59,7 +65,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import CheckHealth, GroupRunState
+from hbcore.model.heartbeat import CheckHealth
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
@@ -741,7 +747,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         expected = ()
     elif not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
-        if not location or report is None or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+        if not location or report is None or report.state in STOPPED_STATES:
             step = PlanStep(
                 "start", group.name, state.node_name, code="plan-start-if-vip-free", args=(("other", state.peer.name),)
             )

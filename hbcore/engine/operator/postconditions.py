@@ -23,12 +23,11 @@ from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse
 from hbcore.engine.policy import eligibility, health, maintenance
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.undo import SettingKind
 
-STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 # A removed group is forgotten once it has stopped, which is a success for these commands.
 VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEANUP, CommandVerb.MAINTENANCE_OFF)
 

@@ -24,6 +24,7 @@ The other modules serve both modes:
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
 * `arp_trust` discards the probe replies that a network sends in place of a node that is off.
 * `admission` decides whether new group definitions may be committed.
+* `moves` orders the two versions that move a resource between groups.
 * `reconfiguration` decides when a new node list may be loaded.
 * `protection_gaps` lists the faults that a group is not protected against.
 

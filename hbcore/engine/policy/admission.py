@@ -14,7 +14,7 @@ from msgspec import Struct
 from hbcore.engine.membership import off
 from hbcore.engine.policy import dependents, moves
 from hbcore.engine.policy.maintenance import find_instances
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
 from hbcore.model.group_change import has_same_resources, is_structural
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
@@ -80,8 +80,8 @@ def find_refusal(
         return refusal
     if is_preview or local_only:
         return None
-    for name in moves.list_unstopped(state, groups, now_ns):
-        return Refusal(STOPPING if state.is_omitted(name) else "change-not-omitted", {"group": name})
+    if names := moves.list_unstopped(state, groups, now_ns):
+        return Refusal(STOPPING if state.is_omitted(names[0]) else "change-not-omitted", {"group": names[0]})
     return None
 
 
@@ -173,7 +173,7 @@ def _iter_peer_leftovers(state: EngineState, now_ns: int) -> Iterator[_Leftover]
 
 def _may_run(run_state: GroupRunState, *, is_frozen: bool) -> bool:
     """True unless the old resources have stopped for good. In maintenance, they may be started by hand."""
-    return is_frozen or run_state not in (GroupRunState.STOPPED, GroupRunState.FAILED)
+    return is_frozen or run_state not in STOPPED_STATES
 
 
 def _describe_leftovers(state: EngineState, leftovers: Sequence[_Leftover]) -> Refusal:

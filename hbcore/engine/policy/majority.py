@@ -129,7 +129,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     """Track whether this node knows on which nodes an exclusive group's resources may be running.
 
     The result goes into `group.is_located`. Every server must be accounted for, by this node or by a
-    live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
+    live peer: a silent one may be running those resources, possibly in a group that has since been changed or
     deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """
     if not group.exclusive or group.frozen:
@@ -392,11 +392,9 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
         return 0
     if group.exclusive and would_hand_over(state, group, now_ns):
         return DURABLE_CLAIM_TIMEOUT_NS
-    return (
-        state.lease.grace_ns
-        if _is_new(state, group, now_ns)
-        else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
-    )
+    if _is_new(state, group, now_ns):
+        return state.lease.grace_ns
+    return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
 
 
 def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -35,7 +35,7 @@ def list_interrupted(state: EngineState, groups: Sequence[GroupDef]) -> set[str]
 def list_unstopped(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> list[str]:
     """Return the groups that stand in the way of `groups`, because a live node runs them or could start them.
 
-    The barrier between structural changes accounts for the other nodes.
+    `hbcore.engine.policy.admission` accounts for the other nodes.
     """
     names = {*list_concerned(state, groups), *filter(state.is_omitted, state.groups)}
     return [name for name in sorted(names) if not _is_stopped_everywhere(state, state.groups[name], now_ns)]

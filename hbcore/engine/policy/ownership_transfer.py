@@ -12,7 +12,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.groups.ownership import INHERITED
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
 from hbcore.model.pulse_snapshot import PulseSnapshot
 
@@ -33,7 +33,7 @@ def inherit_ownership(state: EngineState, snapshot: PulseSnapshot) -> None:
         if lease := snapshot.leases.get(group.name):
             group.ownership.inheritable = lease.owned
             group.settled = lease.alone and was_alone
-        elif report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+        elif report.state in STOPPED_STATES:
             group.ownership.inheritable = report.ownership is OwnershipState.HOLDS
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import event_codes, start_hbcored, until, write_file
+from tests.support.cluster.queries import event_codes, start_hbcored, stop_hbcored, until, write_file
 
 pytestmark = pytest.mark.slow
 
@@ -53,11 +53,6 @@ def list_holders(c: Cluster, ip: str) -> list[str]:
 def apply(c: Cluster, node: str, haresources: str) -> None:
     write_file(c.directory(node, "config") / "haresources", haresources)
     run(c, node, "config apply --local --others-stopped")
-
-
-def stop_hbcored(c: Cluster, node: str) -> None:
-    c.kill(node, "pulse", "TERM")
-    until(lambda: not c.pids(node, "hbcore"))
 
 
 def block_tunnel(c: Cluster, node: str) -> None:

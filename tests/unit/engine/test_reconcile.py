@@ -585,7 +585,7 @@ def cut_heartbeats(cluster: Cluster, first: SimMachine, second: SimMachine) -> N
     cluster.run(3)
 
 
-def test_free_address_starts_although_only_the_witness_hears_the_other_server() -> None:
+def test_new_address_starts_although_only_the_witness_hears_the_other_server() -> None:
     cluster = boot_cluster(build_vm_cluster(3, witnesses=1), "ip web | ip2")
     cut_heartbeats(cluster, cluster.first, cluster.second)
     cluster.commit("ip alias web:new | ip2 MailTo")
@@ -593,7 +593,7 @@ def test_free_address_starts_although_only_the_witness_hears_the_other_server() 
     assert {"+alias", "+web:new"} <= set(cluster.operations)
 
 
-def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
+def test_new_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_crash() -> None:
     cluster = boot_cluster(build_vm_cluster(2), "ip db")
     cluster.second.power_off()
     cluster.run(5)
@@ -602,7 +602,7 @@ def test_waiting_address_of_an_exclusive_group_needs_no_fencing_after_a_daemon_c
     assert cluster.run(8) == "+alias"
 
 
-def test_restart_with_a_free_address_does_not_wait_for_a_lost_peer() -> None:
+def test_restart_with_a_new_address_does_not_wait_for_a_lost_peer() -> None:
     cluster = boot_cluster(build_vm_cluster(2), "ip web")
     cluster.second.power_off()
     cluster.run(5)
