@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock, Mock
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from hbcore.api.schema.actions import Action
-from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.engine.groups.log_buffer import GroupLog
 from hbcore.history.event_log import EventLog
+from tests.support.daemon.backend import create_backend
 from tests.support.engine.single_node import owner_node
 
 ADDRESS = "192.168.100.100"
@@ -24,12 +24,11 @@ def test_event_text_uses_the_name_and_its_subject_keeps_the_id() -> None:
     assert event.text == f"shop: {log.failures['node1', ADDRESS]}"
 
 
-async def test_explanation_and_suggested_commands_use_the_name() -> None:
+async def test_explanation_and_suggested_commands_use_the_name(tmp_path: Path) -> None:
     engine = owner_node().engine
     config = engine.state.config
     engine.state.config = replace(config, groups=(replace(config.groups[0], title="shop"),))
-    services = Mock(return_value=Mock(nodes=[], alarms=[]), fetch_statuses=AsyncMock(return_value=[]))
-    backend = DaemonBackend(engine, *[services] * 9)
+    backend = create_backend(engine, tmp_path)
     repeated = await backend.plan_action(Action(verb="group-move", group="web", node=engine.state.node_name))
     assert repeated.unchanged is not None and repeated.unchanged.code == "already-on-node"
     assert "shop" in repeated.unchanged.text and "web" not in repeated.unchanged.text

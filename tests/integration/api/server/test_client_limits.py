@@ -23,9 +23,6 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from hbcore.agents.catalog import AgentCatalog
-from hbcore.agents.lookup import AgentPaths
-from hbcore.agents.output import OutputStore
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
@@ -36,18 +33,12 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
-from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import MAX_WORKERS, ConfigWorkerClient
-from hbcore.daemon.api.peer_clients import PeerClients
-from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.engine.operator.postconditions import PendingCommand
-from hbcore.history.event_log import EventLog
-from hbcore.history.store import HistoryStore
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.api.memory_backend import FakeBackend, RawClient, raw_client, sample_status
+from tests.support.api.memory_backend import FakeBackend, RawClient, raw_client
+from tests.support.daemon.backend import create_backend
 from tests.support.engine.single_node import SingleNode
-from tests.support.engine.two_nodes import NAMES
 
 VIEWER_HELLO = '{"id":1,"method":"hello","params":{"role":"viewer"}}'
 CLIENT_COUNT, REQUESTS_PER_CLIENT = 20, 10
@@ -238,29 +229,7 @@ async def test_many_waiters_on_one_command_do_not_multiply_polling(tmp_path: Pat
 
     engine = SingleNode().engine
     engine.pending_commands = CountingDict({7: PendingCommand(0, CommandPlan(Command(CommandVerb.ONLINE)))})
-    keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
-    event_log = EventLog(NAMES[0], None, lambda _: None)
-    backend = DaemonBackend(
-        engine,
-        event_log,
-        sample_status,
-        lambda _: None,
-        OutputStore(),
-        AgentCatalog(AgentPaths(tmp_path), (), {}, tmp_path),
-        PeerClients(
-            NAMES[0],
-            engine.state.config,
-            keys,
-            tmp_path,
-            tmp_path,
-            on_event=event_log.add_peer_event,
-            on_clock=event_log.record_clock_offset,
-            log=lambda *_: None,
-        ),
-        ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], "", lambda _: SecretsResult()),
-        DirectorSupervisor(engine.state.config, tmp_path, tmp_path, {}, print),
-        HistoryStore(NAMES[0], tmp_path, tmp_path),
-    )
+    backend = create_backend(engine, tmp_path)
     waiting = [asyncio.create_task(backend.wait_settled(7, 0.5)) for _ in range(1000)]
     assert not any(settled.done for settled in await asyncio.gather(*waiting))
     assert lookups <= 3 * len(waiting), "expected about two lookups per waiter"
