@@ -32,7 +32,7 @@ WEB_SERVER_CMDLINE = re.compile(rb"[^\0]*(lighttpd|apache2)(\0|$)|[^\0]*\0-IS\0/
 
 # For each kind of process, a predicate on the NUL-separated command line.
 PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
-    "daemon": lambda cmdline: b"hbcore.daemon" in cmdline,
+    "daemon": lambda cmdline: b"hbcore.daemon" in cmdline.split(b"\0"),  # the installation check only imports it
     "pulse": lambda cmdline: b"hbcored" in cmdline and b"hbcore.daemon" not in cmdline,
     "hbcore": lambda cmdline: CMDLINE_MARKER in cmdline,
     "web": lambda cmdline: WEB_SERVER_CMDLINE.match(cmdline) is not None,
