@@ -145,3 +145,13 @@ def test_survivor_recovers_the_version_of_a_committer_that_is_lost_at_once(topol
         cluster.standby.files = version.files
     assert len(cluster.run(20)) == 1
     assert cluster.standby.head.ref == version.ref
+
+
+@pytest.mark.parametrize("topology", TOPOLOGIES[1:])
+def test_outdated_node_votes_for_a_group_that_was_redefined(topology: int) -> None:
+    cluster = Cluster(topology)
+    cluster.nodes[2].has_tunnel = False
+    cluster.commit(replace(cluster.config, groups=(replace(cluster.config.groups[0], title="renamed"),)))
+    cluster.run(2)
+    cluster.lose_owner()
+    assert cluster.run(25) == ["node2"]

@@ -24,9 +24,9 @@ from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, OwnershipState
 
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
@@ -329,7 +329,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     active = _live_active_nodes(state, group, now_ns)
     if candidates := active or _peer_candidates(state, group, now_ns):
         # A node that would have to start the group gets no vote while the group may still run elsewhere.
-        if active or not state.nodes_not_stopped(group, now_ns):
+        if active or not _must_withhold_vote(state, group, candidates[0], now_ns):
             _cast_vote(state, group, candidates[0], now_ns)
         group.decision = "votes"
         return
@@ -366,6 +366,22 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     group.decision = "claims"
     if group.phase is GroupPhase.IDLE:
         group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+
+
+def _must_withhold_vote(state: EngineState, group: Group, candidate: str, now_ns: int) -> bool:
+    """True if the group may still be running somewhere, so that `candidate` must not start it.
+
+    If the candidate has a newer version, it suffices that a server has probed the definition in that version.
+    """
+    nodes = set(state.nodes_not_stopped(group, now_ns))
+    version = state.peers[candidate].report.config_version
+    if version.number > state.config.version.number:
+        for node, report in _live_reports(state, group, now_ns).items():
+            peer = state.peers[node]
+            has_applied = peer.report.config_version == version and report.digest != NOT_APPLIED
+            if has_applied and report.state in STOPPED_STATES and not state.is_forced_peer(peer):
+                nodes.discard(node)
+    return bool(nodes)
 
 
 def _may_owner_reappear(state: EngineState, group: Group, now_ns: int) -> bool:
