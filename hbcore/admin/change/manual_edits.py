@@ -41,9 +41,10 @@ def require_loadable(context: AdminContext) -> None:
     files = context.read_files()
     if not store.has_edits() and not commit_checks.check_members(store, files):
         return
-    if errors := service.list_config_errors(context.config_dir, as_edited=True):
-        raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
     if error := commit_checks.check_manual_edit(store, store.read_committed().files, files):
+        # The full list does not decide, because it includes the agents that this node already lacks.
+        if errors := service.list_config_errors(context.config_dir, as_edited=True):
+            raise ControlError("restart-refused", pid=service.require_pid(), reason="\n".join(errors))
         raise ControlError.from_message(error)
     for alarm in _await_inspection(compute_wire_digest(files)):
         if alarm.code == "alarm-config-needs-operator":
