@@ -215,7 +215,7 @@ def _restore_running(store: VersionStore, running: ConfigVersion) -> None:
 def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
     head = store.read_committed()
     try:
-        if step.version.number > head.number and _commit_prepared(store, step):
+        if step.version.number > head.number and _commit_prepared(store, head, step):
             return
         if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != head.ref.digest:
             return  # the version is lost, as an alarm says
@@ -230,12 +230,13 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
             raise
 
 
-def _commit_prepared(store: VersionStore, step: SyncStep) -> bool:
+def _commit_prepared(store: VersionStore, head: StoredVersion, step: SyncStep) -> bool:
     """Commit the prepared copy of a version that a peer has announced. Return False if there is no usable one.
 
-    Two changes of ha.cf alone look the same in heartbeats, so neither copy is used then.
+    Heartbeats identify only the shared files. If those are unchanged, a copy may belong to any change that has failed.
+    Copies that differ only in ha.cf are not used either.
     """
-    if not step.is_announced:
+    if not step.is_announced or step.version.digest == head.ref.digest:
         return False
     stored = (msgspec.msgpack.decode(data, type=ConfigVersionInfo) for data in store.read_prepared(step.version.number))
     copies = [copy for copy in stored if compute_wire_digest(copy.files) == step.version.digest]

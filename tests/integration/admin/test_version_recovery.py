@@ -26,7 +26,7 @@ from hbcore.cli import hbcored
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest, store_prepared
 from hbcore.host.storage import node_state
-from hbcore.host.storage.config_versions import ConcurrentChangeError, VersionStore, select_shared
+from hbcore.host.storage.config_versions import ConcurrentChangeError, StoredVersion, VersionStore, select_shared
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -105,12 +105,23 @@ def test_prepared_copy_is_private_and_is_committed_only_if_it_was_announced(stor
     assert not any(path.exists() for path in paths)
 
 
+def prepare_directive(store: VersionStore, version: StoredVersion, line: str) -> None:
+    change = HaCfChange(edits=[DirectiveEdit(add=[line])])
+    store_prepared(store, replace(version_sync.version_to_api(version, with_files=True), id=line, ha_cf=change))
+
+
 def test_prepared_changes_of_ha_cf_that_heartbeats_cannot_tell_apart_are_not_made(store: VersionStore) -> None:
     head = store.read_committed()
-    version = head.derive(head.files, 2.0)
+    version = head.derive({**head.files, "haresources": b"n1 10.0.0.2/24/lo\n"}, 2.0)
     for line in ("deadtime 5", "deadtime 9"):
-        change = HaCfChange(edits=[DirectiveEdit(add=[line])])
-        store_prepared(store, replace(version_sync.version_to_api(version, with_files=True), id=line, ha_cf=change))
+        prepare_directive(store, version, line)
+    assert recover(store, version.ref) == head.ref
+
+
+def test_failed_change_of_ha_cf_is_not_taken_for_another_version_with_the_same_files(store: VersionStore) -> None:
+    head = store.read_committed()
+    version = head.derive(head.files, 2.0)
+    prepare_directive(store, version, "deadtime 9")
     assert recover(store, version.ref) == version.ref
     assert store.read_files() == head.files
 

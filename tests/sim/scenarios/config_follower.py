@@ -218,7 +218,8 @@ class SimConfigFollower:
                 return
 
     def _take_step(self, step: SyncStep) -> bool:
-        if step.is_announced and self.prepared and self.prepared.ref == step.version and self.commit(self.prepared):
+        may_use_copy = step.is_announced and step.version.digest != self.head.ref.digest
+        if may_use_copy and self.prepared and self.prepared.ref == step.version and self.commit(self.prepared):
             return True
         if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != self.head.ref.digest:
             return False
