@@ -161,6 +161,10 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     steps += [make_message("review-supersedes", version=version.number) for version in draft.superseded]
     if draft.lost_number and not draft.superseded:
         steps.append(make_message("review-continues-without", version=draft.lost_number))
+    base = compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases)
+    assumption = local_change.find_assumption(draft)
+    if assumption is not None:  # a change becomes local if hbcored stops after its preview, which has not asked
+        base += assumption.code
     return DraftResult(
         command=context.command,
         files=draft.diff_files(),
@@ -170,9 +174,9 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         effects=list(draft.effects),
         display_names=old_names | running_names | parse_draft(draft.after).display_names,
         steps=steps,
-        assumption=local_change.find_assumption(draft),
+        assumption=assumption,
         settings=list_setting_changes(draft.before, draft.after),
-        base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
+        base=base,
     )
 
 

@@ -44,10 +44,10 @@ def find_assumption(draft: Changeset) -> Message | None:
 
 
 def _list_silent_servers(draft: Changeset, config: ClusterConfig) -> list[str]:
-    """Return the servers whose hbcored is not heard. Refuse if the change may alter the resources of another one."""
+    """Return the other servers that are not heard. Refuse if the change may alter the resources of another one."""
     daemon = find_daemon(draft.store.config_dir)
     if daemon is None:
-        return list(config.resource_nodes)
+        return [node for node in config.resource_nodes if node != get_local_node_name()]
     silent = []
     for node in daemon.status.nodes:
         if node.witness or node.name == daemon.local_node:

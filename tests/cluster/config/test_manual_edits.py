@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -295,3 +296,23 @@ def test_identities_reach_a_node_that_has_missed_versions_and_has_no_tunnel() ->
             assert c.hbctl(node, "system", "reload", "--yes").code == 0
         until(lambda: list_versions(c) == [6, 6], 30)
         assert list_stopped(c, "node1") == list_stopped(c, "node2") == [THIRD]
+
+
+@pytest.mark.slow
+def test_change_is_not_committed_locally_because_hbcored_has_stopped_since_its_preview() -> None:
+    setup = (
+        "from hbcore.admin import dispatch; from hbcore.api.requests.config import ApplyFiles; "
+        "args = ApplyFiles(directory='', files={}), dispatch.build_context(None, local_only=False); "
+    )
+
+    def evaluate(expression: str) -> str:
+        return c.run("node2", sys.executable, "-c", f"{setup}print({expression})").out.strip()
+
+    with start_pair() as c:
+        assert c.hbctl("node1", "group", "stop", VIP, "--yes").code == 0  # so that no address reveals node1
+        until(lambda: not any(node["unreachable"] for node in c.status("node2")["nodes"]), 60)
+        edit(c, "node2", "new")
+        base = evaluate("dispatch.preview_change(*args).base")
+        assert base
+        stop_hbcored(c, "node2")
+        assert evaluate(f"dispatch.apply_change(*args, {base!r}, print).changed") == "False"

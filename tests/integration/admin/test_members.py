@@ -197,3 +197,10 @@ def test_only_a_node_that_has_met_a_peer_asks_whether_the_others_are_stopped(con
     load_at_boot()
     edit(context, "haresources", "10.0.0.2", "10.0.0.3")
     assert find_assumption() == ""
+
+
+def test_stopped_node_asks_only_about_the_other_servers(context: AdminContext) -> None:
+    edit(context, "haresources", "10.0.0.1", "10.0.0.2")
+    assumption = plan_apply(APPLY, context).preview.assumption
+    assert assumption is not None
+    assert [node for node in MEMBERS if node in assumption.text] == ["n2"]
