@@ -57,6 +57,17 @@ def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
     return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
 
+def counts_as_stable(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer's `eligible_since_ns` is to begin or to continue.
+
+    Every change leaves the nodes with different versions for a moment, which must not restart a failback delay.
+    """
+    ignored = CONSTRAINT_BLOCKERS
+    if peer.group_history(group.wire_id).eligible_since_ns:
+        ignored |= {Blocker.CONFIG_DIFFERS}
+    return not find_blocker(state, peer.name, group, now_ns, ignored)
+
+
 def is_barred_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a fault of this host, its network, a replica or a mandatory check keeps the group from running here."""
     problem = group.environment.problem

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
@@ -41,9 +41,7 @@ ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
-        peer.group_history(group.wire_id).set_eligible(
-            not eligibility.find_blocker(state, peer.name, group, now_ns, CONSTRAINT_BLOCKERS), now_ns
-        )
+        peer.group_history(group.wire_id).set_eligible(eligibility.counts_as_stable(state, peer, group, now_ns), now_ns)
     election = group.election
     if election.vote not in (NOBODY, state.node_name):
         if _is_candidate(state, group, election.vote, now_ns):

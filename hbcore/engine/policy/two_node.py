@@ -6,7 +6,6 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
@@ -106,7 +105,7 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
         group.settled = False
     elif inputs.fenced or (silent_ns >= state.lease.settled_ns and inputs.connectivity_ok):
         group.settled = True
-    is_eligible = not eligibility.find_peer_blocker(state, group, now_ns, CONSTRAINT_BLOCKERS)
+    is_eligible = eligibility.counts_as_stable(state, state.peer, group, now_ns)
     state.peer_history(group).set_eligible(is_eligible and state.peer.two_way_for_ns(now_ns) > 0, now_ns)
     check = state.connectivity.get(group.environment.ping_target)
     report = state.peer.group_report(group.wire_id)

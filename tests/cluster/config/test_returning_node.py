@@ -54,6 +54,9 @@ def test_standby_without_a_new_agent_prevents_no_reload_change_or_failover() -> 
         until(lambda: "why-script-missing-here" in alarms(c, "node3"), 60)
         run(c, "node1", "resource set db --restarts 2")
         assert c.hbctl("node3", "system", "reload").code == 0
+        path = c.directory("node3", "config") / "haresources"
+        write_file(path, path.read_text() + "# edited\n")
+        assert c.hbctl("node3", "system", "reload").code == 0
         (c.directory("node1", "config") / "resource.d/app").unlink()
         assert c.hbctl("node1", "system", "reload").code == 1
         c.power_off("node1")
@@ -135,3 +138,35 @@ def test_returning_node_does_not_start_a_database_that_was_stopped_meanwhile() -
         assert c.starts() == ["node1", "node2"]
         run(c, "node1", f"group start {VIP}")
         until(c.sole_writer, 60)
+
+
+def test_witness_that_cannot_fetch_a_version_still_votes_for_a_failover() -> None:
+    with DatabaseCluster(PAIR_WITH_WITNESS, yaml=YAML) as c:
+        start_on_node1(c)
+        stop_hbcored(c, "node3")
+        run(c, "node1", "resource set db --restarts 2")
+        c.run("node3", "nft", BLOCK_TUNNEL)
+        start_hbcored(c, "node3")
+        until(lambda: "alarm-config-outdated" in alarms(c, "node3"), 60)
+        until(lambda: c.status("node2")["groups"][0]["failover_blocker"] is None, 60)
+        c.configure("node1", "boot-seconds", 600)
+        c.power_off("node1")
+        c.wait_serving("node2")
+        assert VersionStore(c.directory("node3", "config")).read_committed().number == 1
+
+
+def test_edits_do_not_postpone_a_failback() -> None:
+    with DatabaseCluster(PAIR, yaml=YAML) as c:
+        start_on_node1(c)
+        assert c.hbctl("node1", "group", "edit", VIP, "--failback", "after 30s", "--yes").code == 0
+        stop_hbcored(c, "node1")
+        c.wait_serving("node2")
+        start_hbcored(c, "node1")
+        path = c.directory("node2", "config") / "haresources"
+        for _ in range(12):
+            time.sleep(5)
+            if c.starts()[-1] == "node1":
+                break
+            write_file(path, path.read_text() + "# edited\n")
+            run(c, "node2", "config apply --local")
+        assert c.starts() == ["node1", "node2", "node1"]
