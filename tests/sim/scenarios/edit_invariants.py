@@ -4,7 +4,7 @@ S1  A service runs at most once, whatever its group and parameters, unless every
 L5  No node keeps committing the same files.
 C1  No node drops a change that it has committed, unless an operator has given it up.
 C2  A node that has booted with a manual edit of an exclusive group does not start the old definition, unless
-    that has run somewhere since (rule 10).
+    another node has run all of it since, under the same version (rule 10).
 C3  A node does not start a group whose resources are changed by a version that awaits a hot restart (rule 4).
 """
 
@@ -15,6 +15,7 @@ from collections import Counter
 from hbcore.engine.engine import Engine
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, RunOperation
+from hbcore.model.heartbeat import GroupRunState
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.invariants.majority import MajorityChecker
@@ -70,9 +71,13 @@ class EditChecker(MajorityChecker):
         for effect in effects:
             if type(effect) is RunOperation and effect.operation == "start":
                 self._check_definition(machine, engine, engine.state.groups[effect.group].definition)
-        for node, groups in self._run_since_boot.items():
-            if node != machine.name:
-                groups.update(name for name, group in engine.state.groups.items() if group.lifecycle.running)
+        for node, (_, version, _) in self._read_at_boot.items():
+            if node != machine.name and engine.state.config.version == version.ref:
+                self._run_since_boot[node].update(
+                    name
+                    for name, group in engine.state.groups.items()
+                    if group.lifecycle.run_state is GroupRunState.STARTED
+                )
 
     def _check_definition(self, machine: SimMachine, engine: Engine, group: GroupDef) -> None:
         running = machine.config.version.number
