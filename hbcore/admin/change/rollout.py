@@ -65,7 +65,8 @@ ADMISSION_WAITS_S = {
     admission.DEPARTURE_IN_DOUBT: 2.0,
     admission.NO_MAJORITY: 2.0,
     admission.PENDING: 10.0,
-    admission.STOPPING: TRANSITION_TIMEOUT_S,
+    admission.UNPROBED: 10.0,
+    admission.STOPPING: START_TIMEOUT_S,  # giving up leaves the groups stopped, and a failed stop ends the wait anyway
 }
 RECENT_EVENTS = 200
 EFFECT_ORDER = ("stop", "move", "start", "blocked")

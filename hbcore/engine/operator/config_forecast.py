@@ -110,7 +110,11 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         if name != successor and name in concerned and current[name]:
             moves.keep_location(future, future.groups[successor], current[name], now_ns)
     assumed = Assumptions(started=frozenset(filter(state.is_omitted, current)))
-    for name, target in place_groups(future, now_ns, assumed).items():
+    targets = place_groups(future, now_ns, assumed)
+    for name in sorted(moves.list_interrupted(state, proposed.groups)):
+        if current.get(name) and name in successors:
+            _require_prerequisites(future.groups[successors[name]].definition, targets)
+    for name, target in targets.items():
         group, source = future.groups[name], current.get(name, "")
         was_enabled = name in current and (source or state.is_enabled(name))
         if future.is_enabled(name) and not was_enabled:
@@ -138,6 +142,12 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
             steps += [step for step in restarts if step.subject not in planned and _stays_ordered(future, step, name)]
     return steps
+
+
+def _require_prerequisites(group: GroupDef, targets: Mapping[str, str]) -> None:
+    """Refuse to restart a group that has kept running without a group which it needs in order to start."""
+    if targets[group.name] and not all(targets[name] for name in (*group.starts_after, *group.runs_with)):
+        raise CommandRefusedError("change-cannot-start", group=group.name)
 
 
 def _interrupts_services(group: Group, future: EngineState) -> bool:

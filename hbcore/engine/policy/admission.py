@@ -16,7 +16,7 @@ from hbcore.engine.policy import dependents, moves
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.config import ConfigVersion, GroupDef, Voters
-from hbcore.model.group_change import has_same_resources, is_structural
+from hbcore.model.group_change import causes_restart, has_same_resources, is_structural, list_concerned_groups
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
 
 # These refusals may end with the next heartbeat, so a command waits briefly before it reports one.
@@ -25,6 +25,7 @@ DEPARTURE_IN_DOUBT = "change-departure-in-doubt"
 NO_MAJORITY = "change-no-quorum"
 PENDING = "change-awaits-earlier"
 STOPPING = "change-awaits-stop"
+UNPROBED = "change-group-unprobed"
 
 
 class Refusal(Struct, frozen=True):
@@ -78,9 +79,11 @@ def find_refusal(
         return _describe_leftovers(state, leftovers)
     if refusal := _check_stoppable(state, groups, now_ns):
         return refusal
-    if is_preview or local_only:
+    if local_only:
         return None
-    if names := moves.list_unstopped(state, groups, now_ns):
+    if refusal := _check_restartable(state, groups, now_ns):
+        return refusal
+    if not is_preview and (names := moves.list_unstopped(state, groups, now_ns)):
         return Refusal(STOPPING if state.is_omitted(names[0]) else "change-not-omitted", {"group": names[0]})
     return None
 
@@ -95,6 +98,22 @@ def _check_stoppable(state: EngineState, groups: Sequence[GroupDef], now_ns: int
         for dependent in dependents.list_dependents(state, group):
             if state.maintenance_of(dependent.name):
                 return Refusal("group-in-maintenance", {"group": dependent.name})
+    return None
+
+
+def _check_restartable(state: EngineState, groups: Sequence[GroupDef], now_ns: int) -> Refusal | None:
+    """Refuse to interrupt a started group that a live server cannot probe, if its restart would wait for that probe."""
+    exclusive = {new.name: new for new in groups if new.exclusive}
+    concerned = list_concerned_groups(state.config.groups, groups)
+    for old in state.config.groups:
+        if old.name in concerned:
+            awaits_probes = not exclusive.keys().isdisjoint(concerned)
+        else:
+            awaits_probes = old.name in exclusive and causes_restart(old, exclusive[old.name])
+        run_states = moves.read_run_states(state, state.groups[old.name], now_ns)
+        unprobed = [node for node, run_state in run_states.items() if run_state is GroupRunState.UNKNOWN]
+        if awaits_probes and unprobed and GroupRunState.STARTED in run_states.values():
+            return Refusal(UNPROBED, {"group": old.name, "node": unprobed[0]})
     return None
 
 

@@ -121,8 +121,10 @@ MESSAGES: dict[str, str] = {
     "groups concerned stop first, and start again with the new configuration.",
     "review-omitting": "Waiting until the groups concerned have stopped on all nodes.",
     "review-resumes": "The groups that an incomplete change has stopped may start again.",
-    "change-needs-stop": "this change requires stopping {groups}. Run `{commands}`, repeat it, and run `hbctl group "
-    "start`. Or pass --yes to have that done for you.",
+    "change-needs-stop": "this change requires stopping {groups}. Pass --yes for a restart on the same node. Or run "
+    "`{commands}`, repeat the change, and run `hbctl group start`, which may choose another node.",
+    "change-group-unprobed": "this change restarts {group}, which could not start until {node} has probed it. Resolve "
+    "what `hbctl group show {group}` reports. To accept the outage, run `hbctl group stop {group}` first.",
     "change-not-omitted": "{group} could start during this change. Repeat the command.",
     "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
     "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "

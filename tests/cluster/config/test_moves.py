@@ -160,3 +160,26 @@ def test_forced_version_omits_the_groups_in_which_a_diverged_node_has_the_resour
         until(lambda: "alarm-config-diverged" in c.hbctl("node2", "health", "--json").out, 60)
         assert run(c, "config apply --force --yes", node="node2")["version"] == 4
         until(lambda: list_running(c) == ["node2"], 60)
+
+
+@pytest.mark.slow
+def test_group_keeps_running_if_its_standby_could_not_probe_it_after_the_change() -> None:
+    with start_pair() as c:
+        c.kill("node2", "pulse", "TERM")
+        until(lambda: not c.pids("node2", "hbcore"), 60)
+        crashing = SERVICE.replace("cd /var/log", "kill -9 $$")
+        write_file(c.directory("node2", "config") / "resource.d/db", crashing, 0o755)
+        start_hbcored(c, "node2")
+        until(lambda: c.status("node1")["groups"][1]["node"] == "node2", 60)
+        until(lambda: c.hbctl("node1", "group", "edit", SECOND, "--name", "web", "--yes").code == 0, 60)  # the tunnel
+        result = run(c, f"group edit {VIP} --set {VIP} 192.168.100.102/24 --yes", code=1)
+        assert (result["error"]["code"], list_running(c)) == ("change-group-unprobed", ["node1"])
+
+
+@pytest.mark.slow
+def test_group_keeps_running_if_it_would_wait_for_a_stopped_group() -> None:
+    with start_pair(f"groups: {{{VIP}: {{starts_after: {SECOND}}}}}\n") as c:
+        run(c, f"group stop {SECOND} --yes")
+        for edit in (f"--set {VIP} 192.168.100.102/24", "--exclusive false"):
+            result = run(c, f"group edit {VIP} {edit} --yes", code=1)
+            assert (result["error"]["code"], list_running(c)) == ("change-cannot-start", ["node1"])

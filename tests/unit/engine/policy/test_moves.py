@@ -186,6 +186,20 @@ def test_failed_stop_refuses_the_move() -> None:
     assert c.find_refusal("ip1 db::a") == "change-group-blocked"
 
 
+@sizes
+def test_started_group_is_not_interrupted_while_its_standby_cannot_probe_it(size: int) -> None:
+    c = Cluster(size, "ip0 db::a fs::a")
+    c.second.power_off()
+    c.second.agents["ip0", "fs::a"] = AgentBehavior(failing=frozenset({"status", "stop"}))
+    c.second.boot()
+    c.world.run(5)
+    assert c.find_refusal("ip1 db::a fs::a") == c.find_refusal("ip0 db::b fs::a") == admission.UNPROBED
+    assert c.find_refusal("ip0 db::a") == c.find_refusal("ip0 db::a fs::a | ip1 db::b") == ""
+    c.first.run_command(CommandVerb.STOP, group="ip0")
+    c.world.run(2)
+    assert c.find_refusal("ip0 db::b fs::a") == ""
+
+
 def test_edited_files_do_not_stop_an_exclusive_group_that_only_gains_a_resource() -> None:
     c = Cluster(2, "ip0 db::a | ip1 web::a")
     assert not find_proposal_refusal(c.state, c.build("ip0 db::a fs::a | ip1 web::a"), c.first.now)
