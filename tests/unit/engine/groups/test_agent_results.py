@@ -609,11 +609,11 @@ def test_added_resource_starts_in_order_once_the_standbys_have_probed_it(config:
     c.second.kernel.services.add(DISK)
     assert c.first.hot_restart(config) == ""
     c.run(2)
-    assert c.operations == []
+    assert c.operations == ["node1 stop db"]
     for machine in c.first.peers:
         assert machine.hot_restart(config) == ""
     c.run(3)
-    assert c.operations == ["node2 stop disk", "node1 stop db", "node1 start disk", "node1 start db"]
+    assert c.operations == ["node2 stop disk", "node1 start disk", "node1 start db"]
 
 
 def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> None:
