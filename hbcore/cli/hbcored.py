@@ -69,6 +69,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
 def _run(options: argparse.Namespace) -> int:
     try:
         _chdir_to_root(options)
+        os.environ["HBCORE_STATE"] = str(options.state)  # the helper processes read the state file
         if SUCCESSOR_FD_ENV in os.environ:
             return _run_successor(options)
         if RESUME_ENV_VAR not in os.environ and migration_files.is_retired(options.state):
@@ -121,14 +122,10 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         # The running groups would be restarted with the previous version.
         print(format_message("hbcored-version-damaged", path=store.get_path(damaged)), file=sys.stderr)
         return None
-    committed = members.select_committed(store, version) if version is not None and version.is_stored else None
-    checked = run_preflight(options.config, node, joining=joining, state_dir=options.state, committed=committed)
-    if committed is not None and "ha.cf" in committed:
-        nodes = ", ".join(list_nodes(committed["ha.cf"]))
-        print(format_message("hbcored-members-edited", members=nodes), file=sys.stderr)
-    elif version is not None and _has_edits(store):
-        code = "hbcored-edits-pending" if checked.config else "hbcored-committed-invalid"
-        print(format_message(code, version=version.number, path=options.config), file=sys.stderr)
+    committed = members.select_committed(store, version) if version is not None and version.is_stored else {}
+    checked = run_preflight(options.config, node, joining=joining, committed=committed)
+    if version and (note := members.explain_ignored_edits(store, version, committed, is_valid=bool(checked.config))):
+        print(note, file=sys.stderr)
         edit_errors = [p for p in load_config(options.config, node).problems if p.severity is Severity.ERROR]
         for line in format_problems([p for p in edit_errors if p not in checked.problems], f"{options.config}/"):
             print(line, file=sys.stderr)
@@ -148,7 +145,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         _accept_edited_ha_cf(store, version)
     return PulseSettings(
         node,
-        replace(checked.config, version=version.ref),
+        replace(checked.config, version=version.ref, overrides=version.overrides),
         checked.keys,
         options.config,
         options.state,
@@ -176,13 +173,6 @@ def _accept_edited_ha_cf(store: VersionStore, version: StoredVersion) -> None:
     loaded = store.read_ha_cf()
     if accepted not in (None, loaded) and list_nodes(loaded) == list_nodes(accepted):
         store.accept_ha_cf(loaded, version)
-
-
-def _has_edits(store: VersionStore) -> bool:
-    try:
-        return store.has_edits()
-    except OSError:
-        return True
 
 
 def _record_edits(options: argparse.Namespace, config: ClusterConfig, *, joining: bool) -> None:

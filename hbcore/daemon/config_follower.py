@@ -14,21 +14,30 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.base import Message
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
 from hbcore.daemon.config_progress import ConfigState
-from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.engine.policy import moves
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import StoredVersion, VersionStore
 from hbcore.model.config import ClusterConfig
-from hbcore.model.config_sync import SyncAction, SyncStep, list_steps, list_superseded_groups
+from hbcore.model.config_sync import (
+    SyncAction,
+    SyncStep,
+    is_compatible,
+    list_edited_groups,
+    list_recovery_steps,
+    list_steps,
+)
 from hbcore.model.effects import LogEvent
-from hbcore.model.events import EngineStep, GroupsSuperseded, ProposalChanged, VersionDamaged
+from hbcore.model.events import EngineStep, ProposalChanged, VersionDamaged, VersionDeferred
 from hbcore.model.heartbeat import Proposal
 
 # Not aligned with the other periodic jobs: the polling thread would wait for the GIL after each system call.
@@ -69,7 +78,7 @@ class ConfigFollower:
         *,
         logged_version: int,
         synchronize: Callable[[SyncRequest], Awaitable[SyncResult]],
-        activate: Callable[[Sequence[ClusterConfig], bool], Awaitable[bool]],
+        activate: Callable[[ClusterConfig, bool], Awaitable[bool]],
         can_fetch: Callable[[str], bool],
         on_released: Callable[[], Awaitable[None]],
         step: EngineStep,
@@ -90,8 +99,12 @@ class ConfigFollower:
             step: Passes events to the engine.
             log: Writes to the event log.
         """
-        self.held_groups = loaded_files.read(runtime_dir).held_groups
+        # A later record belongs to a successor. Committing its files before the handover would make it start over.
+        loaded = loaded_files.read(runtime_dir)
+        self._loaded_digest = loaded.digest
+        self.held_groups = loaded.held_groups
         self.logged_version = logged_version or state.config.version.number
+        self._recorded_holds = self.held_groups
         self._state = state
         self._status = status
         self._store = VersionStore(config_dir)
@@ -131,6 +144,10 @@ class ConfigFollower:
 
     def observe(self, now_ns: int) -> None:
         """Notice what the peers report. Call this after every step of the engine."""
+        if self.held_groups:
+            self.held_groups = list_still_held(self._state, self.held_groups, now_ns)
+            if self.held_groups != self._recorded_holds:
+                self._wakeup.set()
         heard = [(peer.report.config_version, peer.report.proposal) for peer in self._state.peers.values()]
         if heard != self._heard:
             self._heard = heard
@@ -142,6 +159,7 @@ class ConfigFollower:
         """Follow the store and the peers until canceled."""
         while not self._state.membership.leaving:
             self._wakeup.clear()
+            await self._release_groups()
             await self._poll_store()
             if self._must_load or self._inspection.due_s <= time.monotonic():
                 await self._call_helper(None, self._inspection)
@@ -201,7 +219,7 @@ class ConfigFollower:
                 return
 
     async def _call_helper(self, step: SyncStep | None, attempt: _Attempt) -> None:
-        request = SyncRequest(self._state.config.version, step, load=self._must_load)
+        request = SyncRequest(self._state.config.version, step, load=self._must_load, loaded_digest=self._loaded_digest)
         self._must_load = False
         result = await self._synchronize(request)
         if result.failure is not None and result.failure != attempt.failure:
@@ -212,40 +230,50 @@ class ConfigFollower:
         self._status.ha_cf_error = result.ha_cf_error
         self._status.members_error = result.members_error
         self._wakeup.set()
-        if result.configs and not await self._load(result.configs):
+        if result.config is not None and not await self._load(result.config):
             self._inspection = _Attempt(time.monotonic() + RESTART_RETRY_S)
             return
         await self._set_edited(result.edited)
 
-    async def _load(self, configs: Sequence[ClusterConfig]) -> bool:
-        """Run the last of `configs`. Return False if that has to wait for a hot restart."""
-        config = configs[-1]
+    async def _load(self, config: ClusterConfig) -> bool:
+        """Run `config`. Return False if that has to wait for a hot restart."""
         self._status.progress.begin(self._state, config, clock.now_ns())
-        is_active = await self._activate(configs, config == self._restart_config)
+        is_active = await self._activate(config, config == self._restart_config)
         self._restart_config = None if is_active else config
-        if not is_active and (changed := list_superseded_groups(self._state.config.groups, config.groups)):
-            self._step(GroupsSuperseded(config.version.number, changed))
+        if not is_active:
+            self._step(VersionDeferred(config.version, is_compatible(self._state.config, config)))
         return is_active
 
     async def _set_edited(self, edited: EditedFiles | None) -> None:
         """Record the state of the files. The committed version must be running, as this may release groups."""
-        held = () if edited is None else edited.held_groups
         if edited is None and (self._edited is not None or self.held_groups):
             loaded_files.write(self._runtime_dir, loaded_files.LoadedFiles())
+            self._loaded_digest = ""
         self._edited = edited
+        self._status.edit_draft = None if edited is None else edited.draft
         self._status.edit_error = None if edited is None else edited.error
         if self._status.edit_error is not None:  # the remedy may be elsewhere, such as a missing script
             self._inspection = _Attempt(time.monotonic() + MAX_RETRY_S)
-        if held != self.held_groups:
-            self.held_groups = held
-            await self._on_released()
+        still_edited = [] if edited is None else list_edited_groups(self._state.config.groups, edited.draft.groups)
+        self.held_groups = tuple(name for name in self.held_groups if name in still_edited)
+        await self._release_groups()
+
+    async def _release_groups(self) -> None:
+        """Tell the engine, and any later daemon, about the holds that have ended."""
+        if self.held_groups == self._recorded_holds:
+            return
+        self._recorded_holds = self.held_groups
+        loaded = loaded_files.read(self._runtime_dir)
+        with contextlib.suppress(OSError):  # a later daemon would hold them until it sees them running too
+            loaded_files.write(self._runtime_dir, replace(loaded, held_groups=self.held_groups))
+        await self._on_released()
 
     def _report_proposal(self) -> None:
         proposal = Proposal()
         if (edited := self._edited) is not None:
             is_ready = edited.is_loaded and edited.error is None
             proposal = Proposal(
-                edited.digest, is_ready and not needs_operator(self._state, edited.draft, clock.now_ns())
+                edited.digest, is_ready and not find_proposal_refusal(self._state, edited.draft, clock.now_ns())
             )
         if proposal != self._state.config_sync.proposal:
             self._step(ProposalChanged(proposal))
@@ -253,6 +281,9 @@ class ConfigFollower:
     def _list_steps(self) -> list[SyncStep]:
         local, *peers = list_node_versions(self._state, clock.now_ns())
         steps = list_steps(local, peers, len(self._state.config.nodes))
+        if self._edited is not None:
+            steps = list(moves.order_steps(self._state, steps, self._edited.draft.groups, clock.now_ns()))
+        steps += list_recovery_steps(local, peers, self._state.config_sync.newest)
         if (head := self._head) is not None:
             steps = [step for step in steps if step.version.number > head.number]  # it may not be loaded yet
             for peer in peers:

@@ -9,12 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from hbcore.agents.lookup import MissingAgent, find_agent
+from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy.clearance import runs_nothing
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
+from hbcore.engine.policy.admission import find_frozen_change
 from hbcore.engine.policy.reconfiguration import (
     check_membership_change,
-    find_frozen_change,
     find_impatient_peers,
     find_severed_peers,
 )
@@ -68,6 +71,8 @@ class HandoverCoordinator:
             refusal = _make_refusal("reload-timing-unconfirmed", ", ".join(nodes))
         elif path := self._find_unusable_secret(request):
             refusal = _make_refusal("reload-secret-unusable", path)
+        elif resource := self._find_missing_agent():
+            refusal = _make_refusal("reload-agent-missing", resource)
         elif request.voters != self._engine.state.config.voters:
             refusal = self._check_membership(request, now_ns)
             if refusal is None and (unready := self._find_unready_peers(request, now_ns)):
@@ -115,6 +120,15 @@ class HandoverCoordinator:
                     return str(error.filename)
         return ""
 
+    def _find_missing_agent(self) -> str:
+        """Return a running resource that the new daemon could not probe, because its agent is missing; or ""."""
+        paths = build_agent_paths(self._config_dir)
+        for group in self._engine.state.groups.values():
+            for entry in group.lifecycle.running:
+                if entry.resource.address is None and isinstance(find_agent(entry.resource, paths), MissingAgent):
+                    return entry.resource.name
+        return ""
+
     def _check_membership(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
         """Return why this node may not switch to the new node list, or None if it may.
 
@@ -124,7 +138,7 @@ class HandoverCoordinator:
         state = self._engine.state
         if request.voters.uses_majority and not state.uses_majority:
             peer = state.peer
-            if peer.left or peer.not_two_way_ns(now_ns) >= peer.grace_ns or peer.fenced:
+            if peer.not_two_way_ns(now_ns) >= peer.grace_ns or off.permits(state, peer, Purpose.STOP_WAITING, now_ns):
                 return _make_refusal("reload-node-unreachable", peer.name)
         if self.ready_digest == request.digest:
             return None
@@ -149,7 +163,7 @@ class HandoverCoordinator:
             for peer in unready
             if peer.name in request.voters.nodes
             and peer.silent_ns(now_ns) < peer.grace_ns
-            and not runs_nothing(state, peer, now_ns)
+            and not off.runs_nothing(state, peer, now_ns)
         ]
 
     def decide(

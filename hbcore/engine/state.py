@@ -14,10 +14,13 @@ from msgspec import Struct
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
 from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import (
+    CATCH_UP_HEARTBEATS,
     FROZEN_OVERRIDE,
     NODE_MAINTENANCE_OVERRIDE,
     MaintenanceOverride,
@@ -26,7 +29,7 @@ from hbcore.engine.operator.overrides import (
 )
 from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import MS, SECOND, ClusterConfig
+from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
@@ -40,9 +43,9 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     Proposal,
 )
+from hbcore.model.omission import OMITTED_OVERRIDE, encode_version
 from hbcore.model.timing import (
     NO_TIMERS,
-    WATCHDOG_RESET_NS,
     LeaseTiming,
     TakeoverTimers,
     address_lifetime_s,
@@ -59,6 +62,7 @@ IGNORE_ARP_OVERRIDE = "no-arp"  # its subject is a node, and its value the incar
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
+STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 FORCED_QUORUM_OVERRIDE = "forced"  # its subject is a node, and its value the incarnation on which quorum is forced
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
@@ -73,6 +77,8 @@ class ConfigSync(Struct):
         node_list_mismatch_ns: When a host with the cluster's key but a different node list was last heard; 0 if never.
         proposal: This node's edited files, for its heartbeats.
         damaged_version: The number of a committed version that was unreadable at startup; 0 if there was none.
+        newest: The newest version that this node has had to wait for. It is stored. Its digest is 0 if unknown.
+        compatible_version: The number of a committed version that awaits a hot restart, if groups may start meanwhile.
     """
 
     digest: int
@@ -81,6 +87,8 @@ class ConfigSync(Struct):
     node_list_mismatch_ns: int = 0
     proposal: Proposal = Proposal()
     damaged_version: int = 0
+    newest: ConfigVersion = ConfigVersion()
+    compatible_version: int = 0
 
     def has_node_list_mismatch(self, now_ns: int) -> bool:
         return self.node_list_mismatch_ns > 0 and now_ns - self.node_list_mismatch_ns <= NODE_LIST_MISMATCH_TTL_NS
@@ -185,8 +193,6 @@ class EngineState:
         durable_seq: Sequence number of the last state write that succeeded.
         failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
-        exclusive_keys: The `list_resource_keys` of the exclusive groups.
-        former_exclusive_keys: Those of older versions, until every node has applied this one.
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
         damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
             it is set only in the copy of the state from which a preview is made.
@@ -214,8 +220,6 @@ class EngineState:
     durable_seq: int = 0
     failed_seq: int = 0
     alarm_flags: int = 0
-    exclusive_keys: tuple[int, ...] = ()
-    former_exclusive_keys: tuple[int, ...] = ()
     unverified_replicas: tuple[str, ...] = ()
     damped_on_peers: tuple[str, ...] = ()
     placement_cache: PlacementCache | None = None
@@ -285,7 +289,7 @@ class EngineState:
         clean shutdown proves that they run nothing.
         """
         absent = self.absent_nodes(now_ns) if self.quorum_forced else []
-        return [name for name in absent if not self.is_confirmed_off(self.peers[name])]
+        return [name for name in absent if not off.permits(self, self.peers[name], Purpose.FORCE_QUORUM, now_ns)]
 
     def encode_vote(self, node: str) -> int:
         """Encode a vote as in heartbeats: the node's 1-based position in the sorted node list, or 0 for ""."""
@@ -331,18 +335,6 @@ class EngineState:
         """Return the names of the peers that are heard, whether or not they hear this node."""
         return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
 
-    def is_confirmed_off(self, peer: PeerView, incarnation: int = 0) -> bool:
-        """True if a fence device or an operator has confirmed that the peer is off, and that still applies.
-
-        The confirmation must cover both `incarnation` and the latest incarnation (run of hbcored) that was heard.
-        """
-        confirmed_incarnation = self.overrides.value("off", peer.name)
-        return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
-
-    def is_known_off(self, peer: PeerView) -> bool:
-        """True if the peer is confirmed off, either on this node or by an override that a majority replicates."""
-        return peer.fenced or self.is_confirmed_off(peer)
-
     def unreachable_for_ns(self, peer: PeerView, group: Group, now_ns: int) -> int:
         """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
         if not self.uses_majority and group.environment.device in group.environment.no_carrier:
@@ -357,24 +349,6 @@ class EngineState:
     def has_grace_expired(self, peer: PeerView, group: Group, now_ns: int) -> bool:
         """True if the peer has been unreachable for the grace period. This alone never permits a start."""
         return peer.unreachable_since_ns > 0 and self.unreachable_for_ns(peer, group, now_ns) >= peer.grace_ns
-
-    def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
-        """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it.
-
-        The watchdog does not count for a node with a fence device, because a paused machine's watchdog is paused too.
-        """
-        if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN):
-            return False
-        if self.is_confirmed_off(peer, incarnation):
-            return True
-        peer_report = peer.group_report(group.wire_id)
-        return (
-            peer_report is not None
-            and peer_report.armed
-            and peer.name not in self.config.fenceable_nodes
-            and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
-            and self.has_grace_expired(peer, group, now_ns)
-        )
 
     def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
         """Return the lost nodes that may be running an exclusive group that has no live owner. Majority mode only.
@@ -397,7 +371,8 @@ class EngineState:
         return [
             name
             for name, peer_report in self.peer_reports(group).items()
-            if peer_report.state in ACTIVE_STATES and not self.is_down(self.peers[name], group, now_ns)
+            if peer_report.state in ACTIVE_STATES
+            and not off.permits(self, self.peers[name], Purpose.TAKE_OVER, now_ns, group)
         ]
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
@@ -409,7 +384,10 @@ class EngineState:
         return [
             name
             for name, peer in self.peers.items()
-            if name in unfenced or (self._is_unprobed(peer, group, now_ns) and not self.is_down(peer, group, now_ns))
+            if name in unfenced
+            or (
+                self._is_unprobed(peer, group, now_ns) and not off.permits(self, peer, Purpose.TAKE_OVER, now_ns, group)
+            )
         ]
 
     def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -423,6 +401,8 @@ class EngineState:
             return False
         if report is not None and report.digest == group.digest:
             return False
+        if self.is_idle_and_outdated(peer, group, now_ns):
+            return False
         if report is not None and report.digest == NOT_APPLIED:
             return True
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located
@@ -432,13 +412,23 @@ class EngineState:
 
         The node that it votes for is not considered. Heartbeats carry the result as `GroupReport.located`.
         """
-        if not group.is_located or not group.is_cleared:
+        if not group.is_located:
             return False
         return set(self.nodes_not_stopped(group, now_ns)) <= {group.election.vote}
 
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
         return [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)] if group.exclusive else []
+
+    def nodes_delaying_edit(self, group: Group, now_ns: int) -> list[str]:
+        """Return the nodes that keep the owner of an exclusive group from starting the services that an edit adds.
+
+        They are the same as for any start (docs/decisions/0030). In a pair, the ownership accounts for a silent peer.
+        """
+        if not any(entry.deferral and entry.resource.is_service for entry in group.lifecycle.resources):
+            return []
+        live_peers = self.live_peers(now_ns)
+        return [node for node in self.nodes_not_stopped(group, now_ns) if self.uses_majority or node in live_peers]
 
     def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
         """Return the peer's incarnation (its run of hbcored) to record when the peer is confirmed to be off.
@@ -482,11 +472,6 @@ class EngineState:
         """Return the nodes, possibly including this one, that have given up stopping the group."""
         peers = [node for node, report in self.peer_reports(group).items() if report.is_blocked]
         return [self.node_name, *peers] if group.phase is GroupPhase.BLOCKED else peers
-
-    def blocked_donors(self, group: Group) -> list[Group]:
-        """Return the removed, exclusive groups for which `group` waits on this node, and whose stop has failed."""
-        donors = (self.groups[name] for name in group.donors if name in self.groups)
-        return [donor for donor in donors if donor.is_removed and donor.exclusive and donor.phase is GroupPhase.BLOCKED]
 
     def has_failed_earlier(self, node: str, group: Group) -> bool:
         """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.
@@ -594,6 +579,17 @@ class EngineState:
         peers = (peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY)
         return all(peer.report.overrides_digest == self.overrides.digest() for peer in peers)
 
+    def is_catching_up(self, now_ns: int) -> bool:
+        """True while a peer that has come into contact may have overrides, such as a stop, that this node lacks."""
+        return any(
+            not peer.has_matched_overrides
+            and peer.is_in_contact(now_ns)
+            and peer.report.overrides_digest != 0  # without a working daemon, the peer sends none
+            and peer.report.mode is not NodeMode.UNMANAGED
+            and peer.two_way_for_ns(now_ns) < CATCH_UP_HEARTBEATS * self.lease.keepalive_ns
+            for peer in self.peers.values()
+        )
+
     def is_standby(self, node: str) -> bool:
         return self.overrides.value("mode", node) == "standby"
 
@@ -622,6 +618,15 @@ class EngineState:
         )
 
     def is_enabled(self, group: str) -> bool:
+        """True if the group is to run now."""
+        return self.is_wanted(group) and not self.is_omitted(group)
+
+    def is_omitted(self, group: str) -> bool:
+        """True if the loaded version is an intermediate one that leaves the group out (docs/decisions/0062)."""
+        value = self.overrides.value(OMITTED_OVERRIDE, group)
+        return bool(value) and value == encode_version(self.config.version)
+
+    def is_wanted(self, group: str) -> bool:
         """True unless an operator has stopped the group, or it has been removed from the configuration."""
         if group in self.groups and self.groups[group].is_removed:
             return False
@@ -670,11 +675,32 @@ class EngineState:
         """True if any peer defines the group differently or not at all."""
         return any(definition_differs(peer, group) for peer in self.peers.values())
 
-    def is_outdated(self, group: Group) -> bool:
-        """True if the group is known to differ in a newer version, or in another one with the same number."""
+    def note_version(self, version: ConfigVersion) -> None:
+        """Record that some node has committed `version`."""
+        if version.number > max(self.config.version.number, self.config_sync.newest.number):
+            self.config_sync.newest = version
+
+    @property
+    def is_outdated(self) -> bool:
+        """True if this node knows of a newer version, and so acquires no group (docs/decisions/0047, rule 4)."""
+        return self.config_sync.newest.number > max(self.config.version.number, self.config_sync.compatible_version)
+
+    def is_idle_and_outdated(self, peer: PeerView, group: Group, now_ns: int) -> bool:
+        """True if a live peer runs nothing and will start nothing, so that the group need not wait for its probe.
+
+        The peer first gets the grace period to load this node's version. By then it also knows that it is outdated.
+        """
+        report = peer.report
+        if report.config_version.number >= self.config.version.number:
+            return False
+        if min(peer.two_way_for_ns(now_ns), now_ns - group.configured_ns) < peer.grace_ns:
+            return False
+        is_idle = all(entry.state in STOPPED_STATES and not entry.frozen for entry in report.groups)
+        return is_idle and report.mode in (NodeMode.ONLINE, NodeMode.STANDBY)
+
+    def is_disputed(self, group: Group) -> bool:
+        """True if a peer defines the group differently under this node's version number."""
         number = self.config.version.number
-        if max(group.superseded_by, self.config_sync.damaged_version) > number:
-            return True
         return any(
             peer.report.config_digest != self.config_sync.digest
             and peer.report.config_version.number == number
@@ -786,15 +812,14 @@ class EngineState:
         macs = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:MAX_STORED_MACS]
         groups = tuple(group.to_stored() for group in self.groups.values())
         peer_off = None
-        if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
+        if not self.uses_majority and (confirmation := self.peer.confirmation):  # a majority has an override instead
             peer_off = StoredConfirmation(
-                peer.name,
+                self.peer.name,
                 self.membership.incarnation,
-                peer.fenced_ns,
-                peer.fenced_by_device,
+                confirmation.serial,
+                confirmation.by_device,
                 self.membership.may_start_alone,
             )
-        keys = self.exclusive_keys + self.former_exclusive_keys
         return StoredState(
             groups,
             self.overrides.all(),
@@ -802,9 +827,9 @@ class EngineState:
             self.peer_base_ips,
             macs,
             peer_off,
-            keys,
             self.known_timers,
             self.unverified_replicas,
+            self.config_sync.newest,
         )
 
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.config import ConfigVersion, GroupDef
+from hbcore.model.config import ClusterConfig, ConfigVersion, GroupDef
 from hbcore.model.group_change import has_same_resources
 from hbcore.model.heartbeat import Proposal
 
@@ -25,6 +25,7 @@ class NodeVersion(Struct, frozen=True):
     version: ConfigVersion
     proposal: Proposal = Proposal()
     is_witness: bool = False
+    has_same_overrides: bool = True  # as the local node
 
     @property
     def files_digest(self) -> int:
@@ -34,7 +35,9 @@ class NodeVersion(Struct, frozen=True):
 class SyncAction(StrEnum):
     ADOPT = "adopt"  # commit a peer's version, whose contents this node has already
     FETCH = "fetch"  # copy a peer's version, and commit it if it descends from this node's
+    RECOVER = "recover"  # commit a version that no live server has, if this node has its contents
     PROPOSE = "propose"  # commit the edited files, which all nodes have
+    OMIT = "omit"  # commit the present contents again, without the groups between which the edit moves resources
 
 
 class SyncStep(Struct, frozen=True):
@@ -44,6 +47,17 @@ class SyncStep(Struct, frozen=True):
     version: ConfigVersion
     node: str = ""
     parents: tuple[ConfigVersion, ...] = ()
+    omitted: tuple[str, ...] = ()  # the groups of an OMIT
+
+    @property
+    def is_announced(self) -> bool:
+        """True if another node has committed the version."""
+        return self.action in (SyncAction.ADOPT, SyncAction.FETCH, SyncAction.RECOVER)
+
+    @property
+    def is_new_edit(self) -> bool:
+        """True for a proposal, unless one of the newest versions has these contents, and so has matched the groups."""
+        return bool(self.parents) and ConfigVersion(self.parents[0].number, self.version.digest) not in self.parents
 
 
 def is_ancestor(version: ConfigVersion, lineage: Iterable[ConfigVersion]) -> bool:
@@ -85,30 +99,48 @@ def list_steps(local: NodeVersion, peers: Sequence[NodeVersion], node_count: int
     for peer in newer:
         if not peer.is_witness:  # unlike a heartbeat, a fetch also brings the author and the edits of ha.cf
             steps.append(SyncStep(SyncAction.FETCH, peer.version, peer.node))
-        if peer.version.digest in (local.version.digest, local.files_digest):
+        # Edited files lack the identities of their groups, which arrive with the overrides.
+        has_files = peer.version.digest == local.files_digest and peer.has_same_overrides
+        if peer.version.digest == local.version.digest or has_files:
             steps.append(SyncStep(SyncAction.ADOPT, peer.version, peer.node))
     nodes = [local, *peers]
     is_unanimous = len(nodes) == node_count and all(_supports(node, local.proposal.digest) for node in nodes)
     # Nobody could fetch a version that only a witness has.
     has_source = not local.is_witness or any(not peer.is_witness and not peer.proposal.digest for peer in peers)
-    if is_unanimous and has_source and not any(step.action is SyncAction.ADOPT for step in steps):
+    # The groups are matched with those of the newest version, so an outdated node leaves the commit to another.
+    is_committed = any(peer.version.digest == local.files_digest for peer in newer)
+    if is_unanimous and has_source and not steps and not is_committed:
         parents = merge_lineages(node.version for node in nodes)
         version = ConfigVersion(parents[0].number + 1, local.proposal.digest)
         steps.append(SyncStep(SyncAction.PROPOSE, version, parents=parents))
     return steps
 
 
+def list_recovery_steps(local: NodeVersion, peers: Sequence[NodeVersion], newest: ConfigVersion) -> list[SyncStep]:
+    """Return the step to the `newest` version that this node has heard of, unless a live server can supply it."""
+    servers = [local, *(peer for peer in peers if not peer.is_witness)]
+    if local.is_witness or any(server.version.number >= newest.number for server in servers):
+        return []
+    # The identities of edited groups follow from the previous version, as they do for a proposal.
+    has_files = newest == ConfigVersion(local.version.number + 1, local.files_digest)
+    return [SyncStep(SyncAction.RECOVER, newest, parents=(local.version,) if has_files else ())]
+
+
 def _supports(node: NodeVersion, digest: int) -> bool:
     return node.files_digest == digest and (node.proposal.is_ready or not node.proposal.digest)
 
 
-def list_superseded_groups(running: Iterable[GroupDef], committed: Iterable[GroupDef]) -> tuple[str, ...]:
-    """Return the groups that must not start while the `committed` ones await a hot restart.
+def is_compatible(running: ClusterConfig, committed: ClusterConfig) -> bool:
+    """True if groups may start under the `running` configuration while the `committed` one awaits a hot restart.
 
-    Only resources are compared, so that groups still fail over while all nodes wait to load a new node list.
+    A new node list or deadtime cannot be loaded while a peer is lost, which is just when a failover is needed.
     """
-    new = {group.name: group for group in committed}
-    return tuple(old.name for old in running if old.name not in new or not has_same_resources(old, new[old.name]))
+    if committed.trusts_arp != running.trusts_arp:
+        return False
+    if any(node in running.nodes and node not in running.fenceable_nodes for node in committed.fenceable_nodes):
+        return False
+    new = {group.name: group for group in committed.groups}
+    return all(old.name in new and has_same_resources(old, new[old.name]) for old in running.groups)
 
 
 def list_edited_groups(committed: Iterable[GroupDef], edited: Iterable[GroupDef]) -> list[str]:

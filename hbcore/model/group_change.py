@@ -6,8 +6,8 @@ The engine acts on these results, and previews show them.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Sequence
-from itertools import takewhile
+from collections.abc import Hashable, Iterable, Sequence
+from itertools import product, takewhile
 
 from hbcore.model.config import GroupDef, Resource
 
@@ -21,6 +21,42 @@ def subtract(resources: Sequence[Resource], others: Sequence[Resource]) -> list[
 def get_kind(resource: Resource) -> str:
     """Return what a resource has in common with its predecessor after a change of its parameters."""
     return resource.address.ip if resource.address else resource.base_kind
+
+
+def list_concerned_groups(old: Sequence[GroupDef], new: Sequence[GroupDef]) -> list[str]:
+    """Return the groups that must run nowhere when the definitions change (docs/decisions/0062).
+
+    Votes and leases protect a group under one first resource and one value of `exclusive`. They do not protect a
+    resource that moves to another group. The result has the sorted `GroupDef.name` of both old and new groups.
+    """
+    exclusive = {group.name: group.exclusive for group in old}
+    names = {group.name for group in new if exclusive.get(group.name, group.exclusive) != group.exclusive}
+    for (source, removed), (target, added) in product(_list_missing(old, new), _list_missing(new, old)):
+        if source.name != target.name and _may_be_move(source, removed, target, added):
+            names |= {source.name, target.name}
+    return sorted(names)
+
+
+def _list_missing(groups: Sequence[GroupDef], others: Sequence[GroupDef]) -> list[tuple[GroupDef, list[Resource]]]:
+    """Return each group that has addresses or services which it lacks among `others`, together with those."""
+    kept = {group.name: group.resources for group in others}
+    result = []
+    for group in groups:
+        if missing := [item for item in subtract(group.resources, kept.get(group.name, ())) if not item.is_notifier]:
+            result.append((group, missing))
+    return result
+
+
+def _may_be_move(source: GroupDef, removed: Sequence[Resource], target: GroupDef, added: Sequence[Resource]) -> bool:
+    """True if something that `source` loses may be what `target` gains."""
+    if source.exclusive:  # another agent or parameter hides that two resources are the same
+        return True
+    if target.exclusive and not set(map(get_kind, removed)).isdisjoint(map(get_kind, added)):
+        return True
+    may_be_readdressed = source.resources[0] in removed and target.resources[0] in added
+    if may_be_readdressed and source.takeover_delay_ns:  # its owner has to keep it
+        return True
+    return not list_resource_keys(removed).isdisjoint(list_resource_keys(added))
 
 
 def _list_obsolete(running: Sequence[Resource], wanted: Sequence[Resource]) -> list[Resource]:
@@ -54,10 +90,8 @@ def _list_from(resources: Sequence[Resource], tail: Sequence[Resource]) -> Seque
 
 
 def must_replace_addresses(old: GroupDef, new: GroupDef) -> bool:
-    """True if the group's addresses need a lifetime or a gate that they can get only when they are added."""
-    if new.exclusive:
-        return False
-    return old.exclusive or (old.guard, old.is_director) != (new.guard, new.is_director)
+    """True if the group's addresses need another gate, which they can get only when they are added."""
+    return not new.exclusive and (old.guard, old.is_director) != (new.guard, new.is_director)
 
 
 def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] | None = None) -> list[Resource]:
@@ -69,7 +103,7 @@ def list_stops(old: GroupDef, new: GroupDef | None, running: Sequence[Resource] 
         running: The resources of `old` that may be running; by default, all.
     """
     running = old.resources if running is None else running
-    if new is None:
+    if new is None or new.exclusive != old.exclusive:
         return list(running)
     obsolete = _list_obsolete(running, new.resources)
     replaces_addresses = must_replace_addresses(old, new)
@@ -83,27 +117,31 @@ def causes_restart(old: GroupDef, new: GroupDef) -> bool:
     return any(not item.is_notifier for item in stops) and any(not item.is_notifier for item in starts)
 
 
+def is_structural(old: Iterable[GroupDef], new: Iterable[GroupDef]) -> bool:
+    """True if a version adds or removes a group, or changes one in a way that `has_same_resources` excludes."""
+    before = {group.name: group for group in old}
+    after = {group.name: group for group in new}
+    return before.keys() != after.keys() or not all(has_same_resources(before[name], after[name]) for name in after)
+
+
 def has_same_resources(old: GroupDef, new: GroupDef) -> bool:
     """True if the change stops and starts nothing, and leaves `exclusive` as it is."""
     identities = [[resource.identity for resource in definition.resources] for definition in (old, new)]
     return identities[0] == identities[1] and old.exclusive == new.exclusive and not must_replace_addresses(old, new)
 
 
-def list_resource_ids(group: GroupDef) -> tuple[int, ...]:
-    """Return a number for each resource, which changes with its identity and with the group's `exclusive`."""
-    return tuple(_hash((resource.identity, group.exclusive)) for resource in group.resources)
+def hash_services(group: GroupDef) -> int:
+    """Return a number that changes with the group's services, their parameters and its `exclusive`."""
+    services = [resource.identity for resource in group.resources if resource.is_service]
+    return zlib.crc32(ascii((services, group.exclusive)).encode())
 
 
-def list_resource_keys(resources: Iterable[Resource]) -> set[int]:
-    """Return numbers for the addresses and services that the resources use, to compare them across groups."""
-    keys = set()
+def list_resource_keys(resources: Iterable[Resource]) -> set[Hashable]:
+    """Return the IP addresses and the `service_id`s of the resources, to compare them across groups."""
+    keys: set[Hashable] = set()
     for resource in resources:
         if resource.address is not None:
-            keys.add(_hash(resource.address.ip))
+            keys.add(resource.address.ip)
         elif resource.is_service:
-            keys.add(_hash(resource.service_id))
+            keys.add(resource.service_id)
     return keys
-
-
-def _hash(value: object) -> int:
-    return zlib.crc32(ascii(value).encode())

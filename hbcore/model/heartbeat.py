@@ -16,6 +16,7 @@ from enum import IntEnum, IntFlag, StrEnum
 from msgspec import Struct
 
 from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
+from hbcore.model.override import Override
 
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
@@ -51,9 +52,10 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 251 bytes for the other fields.
+    A heartbeat needs 15 bytes per echo, 18 bytes per group, `NodeReport.departures`, and at most 251 further bytes.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 251 - 15 * (nodes - 1)) // 18)
+    departures_bytes = 1 if nodes <= 7 else 5  # msgpack fits seven bits into one byte
+    return min(MAX_GROUPS, (MAX_BYTES - 251 - departures_bytes - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
@@ -166,8 +168,7 @@ class GroupReport(Struct, frozen=True):
         replicas_blocked: The sender must not promote one of its DRBD replicas, and is therefore not `ready`.
         replicas_connected: The group has DRBD resources, and all are connected on the sender.
         stray: Resources run on the sender, but the cluster has neither started nor adopted any of them.
-        unresolved: The state remains UNKNOWN because a stop has failed: one that followed a failed probe, or one in
-            a removed, exclusive group that may have the same resources.
+        unresolved: The state remains UNKNOWN because the stop that followed a failed probe has failed too.
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
         faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.
@@ -222,39 +223,6 @@ class GroupReport(Struct, frozen=True):
         return self.failed and self.state is GroupRunState.STOPPED
 
 
-class Override(Struct, frozen=True):
-    """A setting that overrides automatic placement, usually made by an operator.
-
-    Heartbeats repeat the overrides until all nodes have the same set. An incarnation identifies one run of hbcored.
-
-        kind      subject  value
-        mode      node     "standby", or "" for online
-        run       group    "stopped", or "" to let it run
-        pin       group    the node that it is pinned to, or ""
-        moved     group    the version of the pin whose move has been completed (see `hbcore.engine.operator.pins`)
-        restart   group    a requested restart and its progress (see `hbcore.engine.operator.restart`)
-        clear     group    each new version clears the group's failures; "confirmed" also vouches for a failed stop
-        forced    node     the incarnation on which quorum is forced
-        off       node     the incarnation that is confirmed to have ended
-        no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
-        fencing   node     the node that is fencing it; nothing starts on it meanwhile
-        no-sbd    node     "on" while the node reports that sbd is not running on it
-        reserved  group    the only node that may start it (see `hbcore.engine.policy.delayed_takeover`)
-        frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
-        maint     node     "on" while the node is in maintenance
-        outdate   volume   a request to outdate a DRBD replica, or its answer (see `hbcore.engine.policy.replication`)
-    """
-
-    kind: str
-    subject: str
-    value: str
-    version: int  # Lamport clock; ties are broken by `value`, then `by`
-    at_s: int = 0  # Unix time when it was set
-    expires_s: int = 0  # Unix time; 0 means never
-    by: str = ""
-    reason: str = ""
-
-
 class InterfaceInfo(Struct, frozen=True):
     """A service interface of the sender. Peers use it to recognize the sender's replies to address probes."""
 
@@ -289,6 +257,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     proposal: Proposal = Proposal()
     is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
     fence_delay_ms: int = DEFAULT_FENCE_DELAY_NS // MS  # the sender's `Timing.fence_delay_ns`, 0..2**32-1
+    departures: int = 0  # bit N: the last that the sender heard of node number N was a clean shutdown; 0 in a pair
 
     @property
     def macs(self) -> tuple[bytes, ...]:

@@ -20,23 +20,22 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.admin import service
-from hbcore.admin.change import checked_addresses, shared_secrets
+from hbcore.admin.change import commit_checks, identities, shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api, version_from_ref
 from hbcore.admin.change.staging import refuse_if, validate_files
 from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api, version_to_api
-from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.actions import PlannedEffect
-from hbcore.api.schema.replication import ConfigFinding, HaCfChange, ValidateConfigResult
+from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import parse_draft
 from hbcore.config.parsers.ha_cf import list_nodes
+from hbcore.daemon.api.config_worker import store_prepared
 from hbcore.engine.operator.config_forecast import REFUSAL_CODES, ProposedGroups
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE
 from hbcore.engine.policy.constraints import sort_primaries_first
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import (
@@ -52,10 +51,12 @@ from hbcore.host.storage.config_versions import (
     generate_version_id,
 )
 from hbcore.messages.coded_text import coded
-from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
 from hbcore.model.config_sync import is_ancestor
-from hbcore.model.group_change import has_same_resources, list_resource_keys
+from hbcore.model.effects import StoredState
+from hbcore.model.group_change import has_same_resources, is_structural
+from hbcore.model.group_identity import GroupMatch
+from hbcore.model.override import Override
 from hbcore.model.undo import Setting, SettingKind, StateChange, list_changes
 from hbcore.paths import get_config_dir, get_state_dir
 
@@ -89,6 +90,10 @@ class Changeset(Struct, frozen=True):
         lost_number: The number of a newer version that this node has heard of but lacks; 0 if there is none.
         restore: If the change is an undo, the overrides and locations that it restores.
         undo_record: See `StoredVersion.undo_record`.
+        known_predecessors: The `GroupMatch.predecessors` that the command states, and that need no matching.
+        concerned: The groups that an intermediate version must omit first (`hbcore.admin.change.two_versions`).
+        omitted: If this is that intermediate version, those groups.
+        resumed: The groups that `parent` omits. They may start again with this change.
     """
 
     store: VersionStore
@@ -107,11 +112,15 @@ class Changeset(Struct, frozen=True):
     lost_number: int = 0
     restore: tuple[StateChange, ...] = ()
     undo_record: str = ""
+    known_predecessors: Mapping[str, str] | None = None
+    concerned: tuple[str, ...] = ()
+    omitted: tuple[str, ...] = ()
+    resumed: tuple[str, ...] = ()
 
     @property
     def needs_commit(self) -> bool:
         """False if the nodes at most have to load their ha.cf."""
-        return bool(self.changed_files or self.superseded or self.lost_number)
+        return bool(self.changed_files or self.superseded or self.lost_number or self.resumed)
 
     @property
     def changed_files(self) -> list[str]:
@@ -129,39 +138,29 @@ class Changeset(Struct, frozen=True):
         return any(finding.severity == "error" for result in self.validations.values() for finding in result.findings)
 
     @property
+    def is_structural(self) -> bool:
+        """True if the change adds, removes or alters resources."""
+        return is_structural(parse_draft(self.before).groups, parse_draft(self.after).groups)
+
+    @property
+    def _needs_admission(self) -> bool:
+        """True if the change is structural, or may be so for a node that has a superseded version."""
+        return self.is_structural or bool(self.superseded)
+
+    @property
+    def group_match(self) -> GroupMatch:
+        """Which of the new groups continue which of the old ones."""
+        return identities.match_files(self.before, self.after, self.known_predecessors)
+
+    @property
     def removed_groups(self) -> list[str]:
-        """The groups that the new configuration no longer contains."""
-        return sorted(_collect_resource_keys(self.before).keys() - _collect_resource_keys(self.after).keys())
+        """The first resources with which no group begins any longer."""
+        return sorted(parse_draft(self.before).display_names.keys() - parse_draft(self.after).display_names.keys())
 
     @property
     def deleted_groups(self) -> list[str]:
-        """The removed groups that do not continue under another name."""
-        renamed = self.renamed_groups.values()
-        return [name for name in self.removed_groups if name not in renamed]
-
-    @property
-    def renamed_groups(self) -> dict[str, str]:
-        """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
-
-        By default a group is named after its first resource, so changing that resource renames the group. A new name
-        continues the removed one with which it shares the most resources. The rest are paired in order, if their
-        numbers agree.
-        """
-        before = _collect_resource_keys(self.before)
-        after = _collect_resource_keys(self.after)
-        old_names = [name for name in before if name not in after]
-        renamed: dict[str, str] = {}
-        for name, keys in after.items():
-            if name not in before:
-                # Several groups may have the same service, so a tie goes to a name that has no successor yet.
-                scores = {old: (len(before[old] & keys), old not in renamed.values()) for old in old_names}
-                related = [old for old in old_names if before[old] & keys]
-                renamed[name] = max(related, key=scores.__getitem__, default="")
-        unmatched_new = [name for name, old in renamed.items() if not old]
-        unmatched_old = [name for name in old_names if name not in renamed.values()]
-        if len(unmatched_new) == len(unmatched_old):
-            renamed.update(zip(unmatched_new, unmatched_old, strict=True))
-        return renamed
+        """The groups that end with this change."""
+        return sorted(parse_draft(self.before).display_names.keys() - self.group_match.predecessors.values())
 
     @property
     def new_addresses(self) -> list[Address]:
@@ -184,18 +183,21 @@ class Changeset(Struct, frozen=True):
         """Return this changeset with its `effects`, for a preview. If they are unavailable, a warning says so.
 
         Raises:
-            ControlError: The change affects a group in maintenance, or would stop what could not start again.
+            ControlError: The daemon refuses the change (`forecast_change`), or cannot judge a structural one.
         """
         rollout = self.rollout
-        if rollout is None or self.has_errors:
+        if self.has_errors:
             return self
-        config = parse_draft(self.after)
+        if rollout is None:
+            self.require_admission()
+            return self
+        proposed = msgspec.structs.replace(
+            self._propose_groups(), restore=self.restore, overrides=self._derive_overrides(self.store.read_committed())
+        )
         try:
-            effects = rollout.forecast(
-                ProposedGroups(config.groups, config.auto_failback, self.renamed_groups, self.restore)
-            )
+            effects = rollout.forecast(proposed, wait=self._needs_admission)
         except ControlError as error:
-            if error.code in REFUSAL_CODES:
+            if self._needs_admission or error.code in REFUSAL_CODES:
                 raise
             text = coded("forecast-failed", reason=error.message.coded)
             warning = ConfigFinding(severity="warning", code="forecast-failed", text=text, location="haresources")
@@ -206,15 +208,41 @@ class Changeset(Struct, frozen=True):
             return msgspec.structs.replace(self, validations=validations)
         return msgspec.structs.replace(self, effects=tuple(effects))
 
+    def require_admission(self, *, is_preview: bool = False) -> None:
+        """Raise ControlError if this is a structural change of a running cluster that may not be committed now."""
+        if self.rollout is not None and self._needs_admission:
+            proposed = msgspec.structs.replace(self._propose_groups(), is_preview=is_preview)
+            self.rollout.forecast(proposed, wait=True, admit_only=True)
+        elif self.is_structural and (daemon := find_daemon(self.store.config_dir)):
+            proposed = msgspec.structs.replace(self._propose_groups(), local_only=True, parent=None)
+            daemon.forecast(proposed, wait=True, admit_only=True)
+
+    def _propose_groups(self) -> ProposedGroups:
+        config = parse_draft(self.after)
+        return ProposedGroups(
+            config.groups,
+            config.auto_failback,
+            self.group_match.predecessors,
+            parent=self.parent if self.is_structural else None,
+            superseded=self.superseded,
+        )
+
+    def _derive_overrides(self, head: StoredVersion, author: str = "") -> tuple[Override, ...]:
+        """Return the new version's `overrides`."""
+        if not is_host_config(self.store.config_dir):
+            return head.overrides
+        if self.rollout is None and not head.overrides and node_state.peek(get_state_dir()) == StoredState():
+            return ()  # hbcored has never run here, and must accept the identities of the cluster that it joins
+        return identities.derive_overrides(head, self.after, self.group_match.predecessors, self.restore, author)
+
     def record_changes(self) -> str:
         """Return the `undo_record` for the groups that the change removes or, according to `effects`, moves."""
         before = self.rollout.read_settings() if self.rollout is not None else {}
         removed = self.removed_groups
-        renamed = set(self.renamed_groups.values())
+        deleted = self.deleted_groups
         after = {}
         for (kind, group), setting in before.items():
-            # A renamed group hands its overrides on, and gets them back in the same way.
-            if group not in removed or (group in renamed and kind is not SettingKind.LOCATION):
+            if group not in removed or (group not in deleted and kind is not SettingKind.LOCATION):
                 after[kind, group] = setting
         for effect in self.effects:
             if effect.kind == "move" and not effect.group:
@@ -224,8 +252,9 @@ class Changeset(Struct, frozen=True):
             for change in list_changes(before, after)
             if change.subject not in removed or change.before != change.after
         ]
-        for name, old_name in self.renamed_groups.items():
-            if (SettingKind.LOCATION, old_name) in before:  # its return must not override a move under the new name
+        for name, old_name in self.group_match.predecessors.items():
+            # Its return must not override a later move.
+            if old_name in removed and (SettingKind.LOCATION, old_name) in before:
                 pin = before.get((SettingKind.PIN, old_name), Setting())
                 changes.append(StateChange(SettingKind.PIN, name, pin, pin))
         return encode_record(UndoRecord(tuple(changes)))
@@ -257,20 +286,23 @@ class Changeset(Struct, frozen=True):
             author: The user to record; by default, the invoking user.
 
         Raises:
-            ControlError: There is no quorum, or a node refused the change.
+            ControlError: There is no quorum, the change is no longer admitted, or a node refused it.
         """
         versions = self._build_versions(command, reason, author or get_invoking_user())
         rollout = self.rollout
         if rollout is None:
             self._write_locally(versions)
             return versions[-1].ref
-        self.require_quorum()  # it may have been lost while the operator was reading the draft
-        for name, old_name in self.renamed_groups.items():
-            rollout.inherit_overrides(name, old_name, reason, self.restore)
+        # A node may have been lost while the operator was reading the draft.
+        if self._needs_admission:
+            self.require_admission()  # which implies quorum
+        else:
+            self.require_quorum()
         rollout.begin_commit()
         remaining = self._list_committers(rollout)
         first_server = remaining[0]
         witnesses = parse_draft(self.before).witnesses
+        self._prepare_on_servers(rollout, [node for node in remaining[1:] if node not in witnesses], versions[-1])
         committed: list[str] = []
         while remaining and not committed:
             node = remaining.pop(0)
@@ -280,6 +312,33 @@ class Changeset(Struct, frozen=True):
         if remaining:
             self._write_in_parallel(rollout, remaining, versions, committed)
         return versions[-1].ref
+
+    def _prepare_on_servers(self, rollout: Rollout, nodes: list[str], version: StoredVersion) -> None:
+        """Leave a copy on `nodes`, which would be outdated if the first server were lost just after its commit."""
+
+        def prepare_on(node: str) -> None:
+            if node == rollout.local_node:
+                store_prepared(self.store, self._export(version, node))
+            else:
+                rollout.prepare_version(node, self._export(version, node))
+
+        with ThreadPoolExecutor(len(nodes) or 1) as pool:
+            writes = {node: pool.submit(prepare_on, node) for node in nodes}
+        for node, write in writes.items():
+            try:
+                write.result()
+            except NodeWentDownError:
+                if self.node_change is not None:
+                    raise
+                self.require_quorum()
+                self.require_admission()
+            except ControlError as error:
+                raise ControlError("review-rejected-by-peer", node=node, reason=error) from None
+
+    def _export(self, version: StoredVersion, node: str) -> ConfigVersionInfo:
+        """Return the version with the shared files, and the secrets that `node` needs."""
+        files = _select_files(self.store.config_dir, self.after, node)
+        return msgspec.structs.replace(version_to_api(version, with_files=True), files=files)
 
     def _write_in_parallel(
         self, rollout: Rollout, nodes: list[str], versions: list[StoredVersion], committed: list[str]
@@ -333,7 +392,10 @@ class Changeset(Struct, frozen=True):
             ha_cf=msgspec.to_builtins(self.ha_cf) if changes_ha_cf else None,
             replay_after=0,
             undo_record=self.undo_record,
+            overrides=self._derive_overrides(head, author),
         )
+        if self.omitted:
+            version = identities.omit_groups(version, self.omitted)
         return [*versions, version.attach_to(head)]
 
     def require_quorum(self) -> None:
@@ -342,7 +404,7 @@ class Changeset(Struct, frozen=True):
             self.rollout.require_quorum()
 
     def require_current(self) -> None:
-        """Raise ControlError if `write` would now be refused for lack of quorum or because of a concurrent change."""
+        """Raise ControlError if `write` would now be refused, for example because of a concurrent change."""
         current = self.store.read_files()
         for name in VERSIONED_FILES:
             if current[name] != (self.edited or self.before).get(name):
@@ -354,6 +416,7 @@ class Changeset(Struct, frozen=True):
                 if (result.version, result.ha_cf_base) != (earlier.version, earlier.ha_cf_base):
                     raise ControlError("review-changed", name=f"{node}:{self.store.config_dir}")
         self.require_quorum()
+        self.require_admission(is_preview=True)
 
     def _write_on(self, rollout: Rollout, node: str, versions: list[StoredVersion]) -> None:
         """Commit the change on a node.
@@ -367,11 +430,9 @@ class Changeset(Struct, frozen=True):
             with contextlib.suppress(ControlError):  # it also notices the version by itself
                 rollout.request_load(node)
             return
-        version = version_to_api(versions[-1], with_files=True)
         try:
-            files = _select_files(self.store.config_dir, self.after, node)
             ha_cf_base = self.validations[node].ha_cf_base if self.ha_cf else ""
-            rollout.push_version(node, msgspec.structs.replace(version, files=files), ha_cf_base)
+            rollout.push_version(node, self._export(versions[-1], node), ha_cf_base)
         except NodeWentDownError:
             if self.node_change is None:
                 self.require_quorum()
@@ -380,7 +441,8 @@ class Changeset(Struct, frozen=True):
     def _write_locally(self, versions: list[StoredVersion]) -> None:
         try:
             shared_secrets.install(self.store.config_dir, self.after, self.rollout.local_node if self.rollout else "")
-            self.store.commit(versions, self.edited or self.before, old_ha_cf=self.before["ha.cf"])
+            replaced = {} if self.omitted else self.edited or self.before  # manual edits await the second version
+            self.store.commit(versions, replaced, old_ha_cf=self.before["ha.cf"])
         except ConcurrentChangeError as name:
             head = self.store.read_committed()
             if head.number > self.parent.number and head.command:
@@ -431,7 +493,7 @@ class Changeset(Struct, frozen=True):
                 disturbed[group.name] = None
             elif group.name in moves and not group.failback_delay_ns:
                 disturbed[group.name] = moves[group.name]
-            elif group.name in running and not has_same_resources(old, group):
+            elif group.name in running and (group.name in self.concerned or not has_same_resources(old, group)):
                 disturbed[group.name] = None
         return disturbed
 
@@ -448,6 +510,7 @@ def prepare(
     ha_cf: HaCfChange | None = None,
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
+    predecessors: Mapping[str, str] | None = None,
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
@@ -464,12 +527,12 @@ def prepare(
         ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
         edited: See `Changeset.edited`.
         policy: What to do about manual edits and diverged versions in a running cluster.
+        predecessors: See `Changeset.known_predecessors`.
 
     Raises:
         ControlError: A node cannot take part or has a different configuration, or there is no quorum
             (`Rollout.require_quorum`). Also raised if the running nodes cannot switch to the new settings
-            (`Transition.require_safe`), if one would lose access to its disks, or if the change takes a virtual IP
-            away from a health check and is not forced. See also `_require_same_members`.
+            (`Transition.require_safe`), or if one would lose access to its disks. See also `commit_checks`.
     """
     edits_ha_cf = node_change is not None or ha_cf is not None
     has_changes = edits_ha_cf or any(before[name] != after[name] for name in VERSIONED_FILES)
@@ -482,9 +545,8 @@ def prepare(
         raise ControlError("config-has-edits", node=rollout.local_node if rollout else get_local_node_name())
 
     if has_changes and node_change is None and is_host_config(config_dir):
-        _require_same_members(store, after, is_forced=local_only and policy is EditPolicy.FORCE)
-    if has_changes and policy is not EditPolicy.FORCE and (error := checked_addresses.find_error(store, before, after)):
-        raise ControlError.from_message(error)
+        forces_nodes = local_only and policy is EditPolicy.FORCE and not service.find_pid()
+        refuse_if(commit_checks.check_members(store, after, forces_nodes=forces_nodes))
     if rollout is None:
         validations = {"": validate_files(config_dir, after)}
     else:
@@ -508,13 +570,16 @@ def prepare(
         ha_cf=ha_cf,
         edited=edited,
         parent=head.ref,
+        known_predecessors=predecessors,
     )
+    if has_changes and not draft.has_errors:
+        error = commit_checks.check_groups(store, before, after, predecessors, is_forced=policy is EditPolicy.FORCE)
+        if error is not None:
+            raise ControlError.from_message(error)
     if rollout is not None and policy is not EditPolicy.FORCE:
         _require_common_base(draft, rollout, head)
     if is_host_config(config_dir) and (draft.changed_files or policy is not EditPolicy.REFUSE):
         draft = _add_other_versions(draft, head, policy, local_only=local_only)
-        if rollout is None and policy is not EditPolicy.FORCE and not draft.has_errors:
-            _require_no_lost_stop(draft)
     if draft.needs_commit or node_change is not None:
         draft.require_quorum()
     if rollout is None or node_change is not None or draft.has_errors:
@@ -583,7 +648,7 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     refs += [result.version for result in draft.validations.values()]
     heard = dict.fromkeys(version_from_ref(ref) for ref in refs if ref is not None)
     others = tuple(version for version in heard if not is_ancestor(version, head.lineage))
-    newest = max([node_state.read_superseding_version(get_state_dir()), *(version.number for version in others)])
+    newest = max(version.number for version in (node_state.peek(get_state_dir()).newest_version, *others))
     if policy is EditPolicy.FORCE:
         draft = msgspec.structs.replace(draft, superseded=others)
     if newest <= head.number:
@@ -591,28 +656,6 @@ def _add_other_versions(draft: Changeset, head: StoredVersion, policy: EditPolic
     if not local_only and policy is not EditPolicy.FORCE:
         raise ControlError("change-outdated", node=node, newest=newest)
     return msgspec.structs.replace(draft, lost_number=newest)
-
-
-def _require_no_lost_stop(draft: Changeset) -> None:
-    """Refuse a local change that renames a group that is stopped or in maintenance, because the group would start.
-
-    Only a rollout carries overrides over to the new name. A stop for the shutdown of the cluster is meant to end.
-    """
-    held = {
-        override.subject
-        for override in node_state.peek(get_state_dir()).overrides
-        if override.kind in ("run", FROZEN_OVERRIDE) and override.value and override.reason != SUSPENSION_REASON
-    }
-    for name, old_name in draft.renamed_groups.items():
-        if old_name in held:
-            raise ControlError("change-would-start", group=old_name, name=name)
-
-
-def _require_same_members(store: VersionStore, after: FileContents, *, is_forced: bool) -> None:
-    """Refuse other members or roles. The node list can be forced on a stopped node, for example to rename the nodes."""
-    if not is_forced or service.find_pid():
-        refuse_if(members.check_node_list(store.read_accepted_ha_cf(), after["ha.cf"]))
-    refuse_if(members.check_roles(store, after))
 
 
 def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config: ClusterConfig) -> None:
@@ -669,8 +712,3 @@ def get_invoking_user() -> str:
 
 def _find_exclusive_groups(config: ClusterConfig) -> set[str]:
     return {group.name for group in config.groups if group.exclusive}
-
-
-def _collect_resource_keys(files: FileContents) -> dict[str, set[int]]:
-    """Return the `list_resource_keys` of each group, by its name."""
-    return {group.name: list_resource_keys(group.resources) for group in parse_draft(files).groups}

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, dependent_storage
+from hbcore.admin.change import changeset, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -37,6 +37,7 @@ def plan_file_change(
     edited: FileContents | None = None,
     policy: EditPolicy = EditPolicy.REFUSE,
     restore: tuple[StateChange, ...] = (),
+    predecessors: Mapping[str, str] | None = None,
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
@@ -48,13 +49,14 @@ def plan_file_change(
         edited: See `Changeset.edited`.
         policy: See `changeset.prepare`.
         restore: See `Changeset.restore`.
+        predecessors: See `Changeset.known_predecessors`.
 
     Raises:
-        ControlError: See `changeset.prepare` and `dependent_storage.require_kept`.
+        ControlError: See `changeset.prepare`.
     """
 
     def prepare(files: FileContents, change: HaCfChange | None) -> Changeset:
-        return changeset.prepare(
+        prepared = changeset.prepare(
             context.config_dir,
             context.store,
             before,
@@ -63,20 +65,22 @@ def plan_file_change(
             ha_cf=change,
             edited=edited,
             policy=policy,
+            predecessors=predecessors,
         )
+        prepared = two_versions.add_concerned(prepared)
+        prepared = two_versions.add_resumed(prepared, policy)
+        return msgspec.structs.replace(prepared, restore=restore)
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft)]
         return add_adoption(plan, context, draft).add_findings(findings)
 
-    draft = msgspec.structs.replace(prepare(after, ha_cf), restore=restore)
-    if not draft.has_errors:
-        dependent_storage.require_kept(parse_draft(before), parse_draft(after))
+    draft = prepare(after, ha_cf)
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies
         probe = pool.submit(_check_new_addresses, draft, context)
         draft = draft.add_forecast()
         draft = msgspec.structs.replace(draft, undo_record=draft.record_changes())
-        preview = build_preview(draft, context)
+        preview = two_versions.extend_preview(build_preview(draft, context), draft)
     used_addresses = probe.result()
     timing = draft.transition.find_intermediate_timing() if draft.transition else None
     if timing is None:
@@ -85,7 +89,7 @@ def plan_file_change(
     editor.force_timing(timing.keepalive_ns, timing.deadtime_ns)
     edits = [*(ha_cf.edits if ha_cf else ()), build_sync_edit(editor.ha_cf, TIMERS)]
     first_step = prepare(apply_settings(after, editor), msgspec.structs.replace(ha_cf or HaCfChange(), edits=edits))
-    first_step = msgspec.structs.replace(first_step, restore=restore, undo_record=draft.undo_record)
+    first_step = msgspec.structs.replace(first_step, undo_record=draft.undo_record)
     timers = {"keepalive": format_time(timing.keepalive_ns), "deadtime": format_time(timing.deadtime_ns)}
     if first_step.has_errors:
         findings = (finding for result in first_step.validations.values() for finding in result.findings)
@@ -145,7 +149,7 @@ def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:
 
 
 def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
-    """Return the diff, findings and effects of a changeset."""
+    """Return the diff, findings and effects of a changeset. Raises ControlError like `find_assumption`."""
     running_names = draft.rollout.status.display_names if draft.rollout else {}
     old_names = parse_draft(draft.before).display_names
     stale_nodes = draft.transition.stale_nodes if draft.transition and not draft.needs_commit else []
@@ -157,6 +161,10 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
     steps += [make_message("review-supersedes", version=version.number) for version in draft.superseded]
     if draft.lost_number and not draft.superseded:
         steps.append(make_message("review-continues-without", version=draft.lost_number))
+    base = compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases)
+    assumption = local_change.find_assumption(draft)
+    if assumption is not None:  # a change becomes local if hbcored stops after its preview, which has not asked
+        base += assumption.code
     return DraftResult(
         command=context.command,
         files=draft.diff_files(),
@@ -166,8 +174,9 @@ def build_preview(draft: Changeset, context: AdminContext) -> DraftResult:
         effects=list(draft.effects),
         display_names=old_names | running_names | parse_draft(draft.after).display_names,
         steps=steps,
+        assumption=assumption,
         settings=list_setting_changes(draft.before, draft.after),
-        base=compute_shared_digest(draft.edited or draft.before) + "".join(ha_cf_bases),
+        base=base,
     )
 
 
@@ -206,7 +215,14 @@ def _apply_in_two_steps(
 
 def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallback) -> ApplyResult:
     version = draft.parent
-    if draft.needs_commit:
+    if draft.concerned:
+        first = two_versions.commit_first(draft, context)
+        on_progress(make_message("review-omitting"))
+        try:
+            version = two_versions.commit_second(draft, first, context)
+        except ControlError as error:
+            return ApplyResult(changed=True, refusal=make_message("change-incomplete", reason=error.coded))
+    elif draft.needs_commit:
         version = draft.write(context.command, context.reason, context.user)
     undo_id = str(version.number) if draft.needs_commit and draft.undo_record else ""
     if (rollout := draft.rollout) is None:

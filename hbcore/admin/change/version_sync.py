@@ -13,10 +13,10 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.admin.change import checked_addresses, ha_cf_change, shared_secrets
+from hbcore.admin.change import commit_checks, ha_cf_change, identities, shared_secrets
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.errors import make_message
@@ -26,12 +26,12 @@ from hbcore.config.load import load_config, parse_draft
 from hbcore.config.lvs.load import parse_committed
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.daemon.api.config_worker import DIVERGED_CODE, EditedFiles, SyncRequest, SyncResult
-from hbcore.host.storage import loaded_files
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     ConcurrentChangeError,
     FileContents,
     StoredVersion,
+    StoreSnapshot,
     VersionStore,
     compute_shared_digest,
     compute_wire_digest,
@@ -39,7 +39,8 @@ from hbcore.host.storage.config_versions import (
     select_shared,
 )
 from hbcore.model.config import ClusterConfig, ConfigVersion, Problem
-from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, list_edited_groups, merge_lineages
+from hbcore.model.config_sync import SyncAction, SyncStep, is_ancestor, merge_lineages
+from hbcore.model.override import Override
 from hbcore.tunnel.protocol import node_socket_path
 
 
@@ -68,6 +69,7 @@ def version_to_api(version: StoredVersion, *, with_files: bool = False) -> Confi
         ha_cf=ha_cf,
         incomplete=bool(version.replay_after),
         undo_record=version.undo_record if with_files else "",
+        overrides=msgspec.json.encode(version.overrides) if with_files else b"",
     )
 
 
@@ -98,6 +100,7 @@ def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> 
         nodes=msgspec.to_builtins(version.nodes),
         ha_cf=msgspec.to_builtins(version.ha_cf),
         undo_record=version.undo_record,
+        overrides=msgspec.json.decode(version.overrides or b"[]", type=tuple[Override, ...]),
     )
 
 
@@ -181,11 +184,10 @@ def synchronize(config_dir: Path, runtime_dir: Path, request: SyncRequest) -> Sy
         if not head.is_stored:
             return SyncResult()
         must_load = request.load or head != previous or head.ref != request.running
-        configs = _load_versions(store, head, request.running.number) if must_load else []
         return SyncResult(
-            configs=configs,
-            edited=_inspect_edits(store, head, snapshot.files, runtime_dir),
-            ha_cf_error=_find_ha_cf_error(store, head) if snapshot.has_ha_cf_edits else None,
+            config=_load_committed(store, snapshot) if must_load else None,
+            edited=_inspect_edits(store, head, snapshot.files, request.loaded_digest),
+            ha_cf_error=_find_ha_cf_error(store, snapshot) if snapshot.has_ha_cf_edits else None,
             members_error=_describe_problem(members.check_node_list(snapshot.accepted_ha_cf, snapshot.files["ha.cf"])),
         )
     except ConcurrentChangeError as name:
@@ -213,6 +215,10 @@ def _restore_running(store: VersionStore, running: ConfigVersion) -> None:
 def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
     head = store.read_committed()
     try:
+        if step.version.number > head.number and _commit_prepared(store, head, step):
+            return
+        if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != head.ref.digest:
+            return  # the version is lost, as an alarm says
         if step.action is SyncAction.FETCH:
             _fetch(store, head, runtime_dir, step.node)
         elif step.version.number > head.number:
@@ -224,6 +230,21 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
             raise
 
 
+def _commit_prepared(store: VersionStore, head: StoredVersion, step: SyncStep) -> bool:
+    """Commit the prepared copy of a version that a peer has announced. Return False if there is no usable one.
+
+    Heartbeats identify only the shared files. If those are unchanged, a copy may belong to any change that has failed.
+    Copies that differ only in ha.cf are not used either.
+    """
+    if not step.is_announced or step.version.digest == head.ref.digest:
+        return False
+    stored = (msgspec.msgpack.decode(data, type=ConfigVersionInfo) for data in store.read_prepared(step.version.number))
+    copies = [copy for copy in stored if compute_wire_digest(copy.files) == step.version.digest]
+    if not copies or any((copy.nodes, copy.ha_cf) != (copies[0].nodes, copies[0].ha_cf) for copy in copies):
+        return False
+    return accept_version(store, max(copies, key=lambda copy: copy.at)).refusal is None
+
+
 def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) -> None:
     """Commit a version whose contents are those of the committed version or of the edited files."""
     files = store.read_files()
@@ -232,17 +253,25 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     if step.version.digest == head.ref.digest:
         files |= select_shared(head.files)
     elif step.version.digest == compute_wire_digest(files):
-        _require_valid(validate_files(store.config_dir, files).findings)
+        if step.action is SyncAction.PROPOSE:
+            _require_valid(validate_files(store.config_dir, files).findings)
+        else:
+            _require_loadable(store, files)
     else:
         raise ConcurrentChangeError(store.config_dir)
     version = head.derive(files, time.time(), step.version.number, step.parents)
-    if step.action is SyncAction.ADOPT:
+    if step.action in (SyncAction.ADOPT, SyncAction.RECOVER):
         version = replace(version, replay_after=head.replay_after or head.number)
+    if step.action is SyncAction.OMIT:
+        version = identities.omit_groups(version, step.omitted)
+    elif step.is_new_edit:
+        predecessors = identities.match_files(head.files, files).predecessors
+        version = replace(version, overrides=identities.derive_overrides(head, files, predecessors))
     store.commit([version], ha_cf.expected, old_ha_cf=ha_cf.data)
 
 
 def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: str) -> None:
-    """Commit the versions that a peer has and this node lacks, if the newest is valid on this node."""
+    """Commit the versions that a peer has and this node lacks, if hbcored could start with the newest."""
     on_disk = store.read_ha_cf()
     base = (store.read_version(head.replay_after) if head.replay_after else None) or head
     fetched = asyncio.run(_download(runtime_dir, node, head, base))
@@ -253,7 +282,7 @@ def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: st
     ha_cf = _choose_ha_cf(store, on_disk, fetched)
     *earlier, newest = _replay(store, fetched, ha_cf.data)
     if newest.files != {**head.files, "ha.cf": ha_cf.data}:
-        _require_valid(validate_files(store.config_dir, {**fetched[-1].files, **newest.files}).findings)
+        _require_loadable(store, newest.files)
     ancestors = [version for version in merge_lineages(newest.lineage, head.lineage) if version != newest.ref]
     newest = replace(newest, ancestors=pack_versions(ancestors))
     if fetched[-1].incomplete:
@@ -299,47 +328,45 @@ def _describe_problem(problem: Problem | None) -> Message | None:
     return None if problem is None else _find_error([problem_to_api(problem)])
 
 
+def _require_loadable(store: VersionStore, files: FileContents) -> None:
+    """Raise ControlError if hbcored could not start with a version that a peer has committed."""
+    checked = run_preflight(store.config_dir, get_local_node_name(), joining=True, committed=files)
+    if checked.config is None:
+        _require_valid(map(problem_to_api, checked.problems))
+
+
 def _require_valid(findings: Iterable[ConfigFinding]) -> None:
     if (error := _find_error(findings)) is not None:
         raise ControlError.from_message(error)
 
 
-def _load_versions(store: VersionStore, head: StoredVersion, running: int) -> list[ClusterConfig]:
-    """Return the usable versions after number `running`, and last `head`. Raises ControlError if that is invalid."""
-    skipped = store.list_versions() if head.number > running + 1 else []
-    configs = []
-    for version in (*(entry for entry in reversed(skipped) if running < entry.number < head.number), head):
-        loaded = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, version))
-        if loaded.config is not None:
-            configs.append(replace(loaded.config, version=version.ref))
-        elif version is head:
-            _require_valid(map(problem_to_api, loaded.problems))
-    return configs
+def _load_committed(store: VersionStore, snapshot: StoreSnapshot) -> ClusterConfig:
+    """Return the newest version. Raises ControlError if it is invalid."""
+    head = snapshot.committed
+    files = members.select_in_effect(snapshot)
+    loaded = load_config(store.config_dir, get_local_node_name(), files)
+    if loaded.config is None:
+        _require_valid(map(problem_to_api, loaded.problems))
+    assert loaded.config is not None
+    return replace(loaded.config, version=head.ref, overrides=head.overrides)
 
 
-def _find_ha_cf_error(store: VersionStore, head: StoredVersion) -> Message | None:
+def _find_ha_cf_error(store: VersionStore, snapshot: StoreSnapshot) -> Message | None:
     """Load ha.cf with the committed files, as a start does. A conflict may be reported in either file."""
-    problems = load_config(store.config_dir, get_local_node_name(), members.select_committed(store, head)).problems
-    return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in head.files)
+    problems = load_config(store.config_dir, get_local_node_name(), members.select_in_effect(snapshot)).problems
+    return _find_error(problem_to_api(problem) for problem in problems if problem.location.file in snapshot.files)
 
 
 def _inspect_edits(
-    store: VersionStore, head: StoredVersion, files: FileContents, runtime_dir: Path
+    store: VersionStore, head: StoredVersion, files: FileContents, loaded_digest: str
 ) -> EditedFiles | None:
     if compute_wire_digest(files) == head.ref.digest:
         return None
-    loaded = loaded_files.read(runtime_dir)
-    draft = parse_draft(files)
-    committed = {**files, **select_shared(head.files)}
-    edited_groups = list_edited_groups(parse_draft(committed).groups, draft.groups)
-    error = _describe_problem(members.check_files(store, files))
-    error = error or _find_error(validate_files(store.config_dir, files).findings)
     return EditedFiles(
         digest=compute_wire_digest(files),
-        draft=draft,
-        error=error or checked_addresses.find_error(store, committed, files),
-        is_loaded=compute_shared_digest(files) == loaded.digest or _is_autoreloaded(head, files),
-        held_groups=tuple(name for name in loaded.held_groups if name in edited_groups),
+        draft=parse_draft(files),
+        error=commit_checks.check_manual_edit(store, head.files, files),
+        is_loaded=compute_shared_digest(files) == loaded_digest or _is_autoreloaded(head, files),
     )
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.change import ha_cf_change, manual_edits
+from hbcore.admin.change import ha_cf_change, identities, manual_edits
 from hbcore.admin.change.changeset import EditPolicy
 from hbcore.admin.change.cib import CibDraft, describe_cib, mask_cib_secrets, plan_cib_change, plan_cib_undo
 from hbcore.admin.change.file_change import apply_settings, plan_file_change
@@ -69,6 +69,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
+from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
 from hbcore.model.undo import StateChange
 from hbcore.pacemaker import options, snapshot
@@ -123,6 +124,7 @@ def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory
     intermediate = {
         v.number - 1 for v in history if v.parent_number < v.number - 1 and (v.ha_cf or {}).get("continues")
     }
+    intermediate.update(v.number for v in history if list_omitted(v.ref, v.overrides))
     return ConfigHistory(
         path=str(context.config_dir),
         versions=[
@@ -182,6 +184,9 @@ def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
         raise ControlError("undo-invalid")
     current = context.read_files()
     version = _get_version(context, int(request.id))
+    if list_omitted(version.ref, version.overrides):
+        is_latest = version.ref == context.store.read_committed().ref
+        raise ControlError("change-still-incomplete" if is_latest else "undo-intermediate", version=version.number)
     if not version.undo_record:
         raise ControlError("undo-unsupported", version=version.number)
     later = [other for other in context.store.list_versions() if other.number > version.number]
@@ -209,11 +214,12 @@ def _plan_version(
     target = _get_version(context, number)
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
+    predecessors = identities.find_predecessors(context.store.read_committed(), target)
     if not reverted:
-        return plan_file_change(context, current, after, restore=restore)
+        return plan_file_change(context, current, after, restore=restore, predecessors=predecessors)
     change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])
     after |= ha_cf_change.edit_local_file(context.store, get_local_node_name(), None, change)
-    return plan_file_change(context, current, after, ha_cf=change, restore=restore)
+    return plan_file_change(context, current, after, ha_cf=change, restore=restore, predecessors=predecessors)
 
 
 # -- Settings ----------------------------------------------------------------------------------------------------------

@@ -68,10 +68,13 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.
+        unconfirmed: If the change offers to stop groups, the refusal to show when nobody can accept; otherwise null.
         effects: The stops, moves and starts that the change would cause.
         steps: What the change would do besides editing `files`, such as enabling a unit or storing a secret.
         settings: The top-level settings whose effective value would change.
         display_names: The display name of each group, by its ID.
+        assumption: What a change on this node only takes for granted about the others; otherwise null. A client must
+            have the operator confirm it before "apply".
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
 
@@ -83,10 +86,12 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     down: list[str] = []
     base: str = ""
     refusal: Message | None = None
+    unconfirmed: Message | None = None
     effects: list[PlannedEffect] = []
     steps: list[Message] = []
     settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
+    assumption: Message | None = None
     details: dict[str, Any] = {}
 
     @property

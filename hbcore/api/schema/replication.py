@@ -79,6 +79,8 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
         ha_cf: Its other changes to ha.cf; null if there are none. Empty in the result of "versions".
         undo_record: The overrides and placement that it changed, in an internal format; "" if it cannot be undone.
             Empty in the result of "versions".
+        overrides: The identities of its groups, and what an undo restores, in an internal format. Empty in the result
+            of "versions".
     """
 
     id: str
@@ -94,6 +96,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     nodes: NodeChange | None = None
     ha_cf: HaCfChange | None = None
     undo_record: Annotated[str, msgspec.Meta(max_length=MAX_UNDO_ID_CHARS)] = ""
+    overrides: Annotated[bytes, msgspec.Meta(max_length=256 * 1024)] = b""
 
 
 class ConfigVersionsParams(ApiStruct, frozen=True, kw_only=True):
@@ -154,9 +157,11 @@ class ForecastParams(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         groups: The new definitions, in an internal format that only nodes of the same release share.
+        admit_only: Only check that they may be committed now, and return no effects.
     """
 
     groups: bytes
+    admit_only: bool = False
 
 
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):
@@ -207,10 +212,12 @@ class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         version: The version to install, including its files.
         ha_cf_base: The digest that the node's ha.cf must have; "" to accept any.
+        prepare_only: Only store a copy, which the node commits if a peer announces that version.
     """
 
     version: ConfigVersionInfo
     ha_cf_base: str = ""
+    prepare_only: bool = False
 
 
 class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):

@@ -33,11 +33,12 @@ from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import MonitorFinding
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import dependents, health
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import SECOND
@@ -223,7 +224,11 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         since = peer.links[name].heard_ns
         reason = coded(code, **args)
         alarm("alarm-no-heartbeat", name, since, severity, node=peer.name, link=name, reason=reason)
-    if peer.fence_attempt.error and contact is PeerState.LOST and not state.is_known_off(peer):
+    if (
+        peer.fence_attempt.error
+        and contact is PeerState.LOST
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ):
         code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
@@ -249,6 +254,8 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     stop = state.overrides.get("run", name)
     if stop is not None and stop.value and stop.reason == SUSPENSION_REASON and not group.is_removed:
         alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
+    if state.is_omitted(name):
+        alarm("alarm-change-incomplete", name, group=display_name)
     if state.maintenance_of(name) is not None:
         code, args = describe_maintenance(state, group, now_ns)
         alarm(code, name, **args)
@@ -541,4 +548,4 @@ def _locate_config_mismatch(state: EngineState) -> str:
 def _is_down(peer: PeerView, group: Group) -> bool:
     """True if the peer reports the group as stopped or failed."""
     report = peer.group_report(group.wire_id)
-    return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
+    return report is not None and report.state in STOPPED_STATES

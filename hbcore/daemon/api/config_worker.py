@@ -19,8 +19,15 @@ from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Message
 from hbcore.api.schema.changes import JobParams, QueryParams
-from hbcore.api.schema.replication import InstallConfigResult, SecretsParams, SecretsResult
+from hbcore.api.schema.replication import (
+    ConfigVersionInfo,
+    InstallConfigParams,
+    InstallConfigResult,
+    SecretsParams,
+    SecretsResult,
+)
 from hbcore.host.process.fork_client import ForkClient
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncStep
 
@@ -40,11 +47,13 @@ class SyncRequest(msgspec.Struct, frozen=True):
         running: The version that the daemon runs.
         step: The step to take first, if any.
         load: Return the configuration even if its version is `running`, because ha.cf may have changed.
+        loaded_digest: The `LoadedFiles.digest` with which the daemon has started.
     """
 
     running: ConfigVersion
     step: SyncStep | None = None
     load: bool = False
+    loaded_digest: str = ""
 
 
 class EditedFiles(msgspec.Struct, frozen=True):
@@ -55,28 +64,34 @@ class EditedFiles(msgspec.Struct, frozen=True):
         draft: As much of them as can be parsed.
         error: Their first error on this node, with its file and line.
         is_loaded: hbcored was started or reloaded with them.
-        held_groups: Those of `LoadedFiles.held_groups` that are still edited.
     """
 
     digest: int
     draft: ClusterConfig
     error: Message | None
     is_loaded: bool
-    held_groups: tuple[str, ...]
 
 
 class SyncResult(msgspec.Struct, frozen=True):
-    """The reply to a `SyncRequest`. `configs` end with the committed version, after any that the daemon has skipped.
+    """The reply to a `SyncRequest`. `config` is the committed version, if the daemon has to load it.
 
     `ha_cf_error` is the first error with which an edited ha.cf would keep hbcored from starting. `members_error` is
     set if hbcored ignores that file because of its node list.
     """
 
-    configs: list[ClusterConfig] = []
+    config: ClusterConfig | None = None
     edited: EditedFiles | None = None
     failure: Message | None = None
     ha_cf_error: Message | None = None
     members_error: Message | None = None
+
+
+def store_prepared(store: VersionStore, version: ConfigVersionInfo) -> None:
+    """Store a prepared copy of a version. Raises ControlError if the write fails."""
+    try:
+        store.write_prepared(version.id, version.number, msgspec.msgpack.encode(version))
+    except OSError as error:
+        raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
 
 class ConfigWorkerClient:
@@ -103,6 +118,7 @@ class ConfigWorkerClient:
         self._slots = asyncio.Semaphore(MAX_WORKERS)
         self._request_slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
+        self._store = VersionStore(config_dir)
         self._helpers = ForkClient(python_argv("hbcore.admin.fork_server"))
         self._environment = {
             **os.environ,
@@ -137,6 +153,9 @@ class ConfigWorkerClient:
         if isinstance(params, JobParams):
             return await asyncio.to_thread(JobLogs(self._runtime).read, params.job_id, params.offset)
         async with self._request_slots if method in REQUEST_METHODS else self._slots:
+            if isinstance(params, InstallConfigParams) and params.prepare_only:  # a helper would slow every change
+                await asyncio.to_thread(store_prepared, self._store, params.version)
+                return InstallConfigResult()
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:

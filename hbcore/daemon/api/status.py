@@ -54,12 +54,13 @@ from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_pin
 from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, ResourceState
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.policy import eligibility, health, interruption, replication
@@ -176,7 +177,7 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
         contact="self" if peer is None else contact.value,
         incarnation=incarnation,
         version=release,
-        reasons=list(_explain_node(state, name, node_state, contact)),
+        reasons=list(_explain_node(state, name, node_state, contact, now_ns)),
         failures=failures,
         connectivity=CONNECTIVITY_LABELS[worst],
         unreachable=inputs.unreachable.get(name),
@@ -188,7 +189,9 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
     )
 
 
-def _explain_node(state: EngineState, name: str, node_state: NodeState, contact: PeerState) -> Iterator[Message]:
+def _explain_node(
+    state: EngineState, name: str, node_state: NodeState, contact: PeerState, now_ns: int
+) -> Iterator[Message]:
     override = state.overrides.get("mode", name)
     if node_state == "standby" and override is not None:
         code = "standby-because" if override.reason else "standby-by"
@@ -198,7 +201,7 @@ def _explain_node(state: EngineState, name: str, node_state: NodeState, contact:
         return
     if peer.left:
         yield make_message("node-stopped", node=name)
-    if contact is PeerState.LOST and state.is_known_off(peer):
+    if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
 
 
@@ -335,10 +338,12 @@ def _build_group(
         exclusive_reason=make_message(definition.exclusive_reason, source=definition.exclusive_source),
         epoch=group.ownership.epoch,
         since=since,
-        target_state="started" if state.is_enabled(group.name) else "stopped",
+        target_state="started" if state.is_wanted(group.name) else "stopped",
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
-        failover_blocker=_find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
+        failover_blocker=_find_failover_blocker(state, inputs, group, holder, now_ns)
+        if run_state == "started"
+        else None,
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
         interruption="" if run_state == "started" else interruption.classify(state, group, now_ns),
@@ -392,7 +397,7 @@ def _build_health(state: EngineState, group: Group, now_ns: int) -> dict[str, Ch
 def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a lost node that may be running the exclusive group, or "" if there is none. Majority mode only."""
     holders = state.silent_holders(group, now_ns) if state.uses_majority else []
-    names = [peer.name for peer in holders if not state.is_down(peer, group, now_ns)]
+    names = [peer.name for peer in holders if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)]
     return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
 
 
@@ -407,7 +412,9 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     )
 
 
-def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Message | None:
+def _find_failover_blocker(
+    state: EngineState, inputs: StatusInputs, group: Group, owner: str, now_ns: int
+) -> Message | None:
     """Return why no other node could take the group over if `owner` failed now; None if one could.
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
@@ -415,10 +422,10 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
     """
     name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
-    if all(
-        eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS)
-        for node in standbys
-    ):
+    ignored = CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS
+    if inputs.config.progress.current is not None:  # every change leaves the standbys outdated for a moment
+        ignored |= {Blocker.CONFIG_DIFFERS}
+    if all(eligibility.find_blocker(state, node, group, now_ns, ignored) for node in standbys):
         return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
         survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
@@ -496,7 +503,9 @@ def _build_overrides(state: EngineState) -> Iterator[StateOverride]:
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
     subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
     kinds = {NODE_MAINTENANCE_OVERRIDE: "maintenance", FROZEN_OVERRIDE: "group-maintenance"}
-    for override in state.overrides.all():
+    stops = filter(None, (state.overrides.get("run", name) for name in sorted(state.overrides.identities)))
+    others = (override for override in state.overrides.all() if override.kind in ("mode", *kinds))
+    for override in (*others, *stops):
         kind = override.value and kinds.get(override.kind, override.value)
         if override.subject in subjects.get(kind, ()):
             yield StateOverride(

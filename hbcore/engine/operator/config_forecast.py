@@ -20,35 +20,53 @@ from hbcore.engine.groups.group import Group, strip_check_locations
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
-from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import clearance, eligibility, reconfiguration
+from hbcore.engine.policy import admission, eligibility, moves
 from hbcore.engine.policy.constraints import ConstraintIndex
-from hbcore.engine.policy.target_placement import list_wanted_nodes, place_groups
+from hbcore.engine.policy.target_placement import Assumptions, list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
-from hbcore.model.config import GroupDef
+from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.omission import OMITTED_OVERRIDE
+from hbcore.model.override import Override
 from hbcore.model.undo import StateChange
 
-# See `forecast_change`.
-REFUSAL_CODES = ("group-in-maintenance", "change-needs-nodes", "change-cannot-start", "undo-changed", "cannot-move")
+# The refusals that also apply to a change that is not structural.
+REFUSAL_CODES = (
+    "group-in-maintenance",
+    "change-cannot-start",
+    "undo-changed",
+    "cannot-move",
+    "too-many-overrides",
+)
 
 
 class ProposedGroups(Struct, frozen=True):
     """The part of a new configuration that determines placement.
 
     Attributes:
-        renamed: The previous name of each renamed group, by its new name.
+        predecessors: See `hbcore.model.group_identity.GroupMatch`.
         restore: If the change is an undo, the overrides and locations that it restores.
+        overrides: See `ClusterConfig.overrides`.
+        parent: The committed version that a structural change replaces, and that the engine must have loaded.
+        superseded: See `admission.find_refusal`.
+        local_only: See `admission.find_refusal`.
+        is_preview: See `admission.find_refusal`.
     """
 
     groups: tuple[GroupDef, ...]
     auto_failback: bool
-    renamed: dict[str, str] = {}
+    predecessors: dict[str, str] = {}
     restore: tuple[StateChange, ...] = ()
+    overrides: tuple[Override, ...] = ()
+    parent: ConfigVersion | None = None
+    superseded: tuple[ConfigVersion, ...] = ()
+    local_only: bool = False
+    is_preview: bool = False
 
     def fits(self, state: EngineState) -> bool:
         """True if the definitions refer only to each other and to the current nodes, as the forecasts require."""
@@ -56,24 +74,50 @@ class ProposedGroups(Struct, frozen=True):
         return all(g.prefer and nodes.issuperset(g.prefer) and names.issuperset(g.related_groups) for g in self.groups)
 
 
+def require_admission(state: EngineState, proposed: ProposedGroups, now_ns: int) -> None:
+    """Raise CommandRefusedError unless the change may be committed now (`hbcore.engine.policy.admission`)."""
+    if proposed.parent is not None and proposed.parent.number > state.config.version.number:
+        raise CommandRefusedError(admission.PENDING, node=state.node_name)
+    refusal = admission.find_refusal(
+        state,
+        proposed.groups,
+        now_ns,
+        superseded=proposed.superseded,
+        local_only=proposed.local_only,
+        is_preview=proposed.is_preview,
+    )
+    if refusal is not None:
+        raise CommandRefusedError(refusal.code, **refusal.args)
+
+
 def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -> list[PlanStep]:
     """Return the stops, moves, restarts and starts of groups and resources. A restart is a move within one node.
 
     Raises:
-        CommandRefusedError: The change affects a group in maintenance, or would stop what could not start again.
+        CommandRefusedError: The change is not admitted, or would stop what could not start again.
             Or it is an undo, and what it restores has changed since, or a group cannot return to its node.
     """
     planner.require_unchanged(state, proposed.restore, now_ns)
-    if name := reconfiguration.find_frozen_change(state, proposed.groups, state.config.voters, now_ns):
-        raise CommandRefusedError("group-in-maintenance", group=name)
+    require_admission(state, replace(proposed, is_preview=True), now_ns)
     future = _assume_loaded(state, proposed, now_ns)
     _require_return_nodes(state, future, proposed.restore, now_ns)
     current = {group.name: _find_active_node(state, group.name, now_ns) for group in state.config.groups}
     before = place_groups(state, now_ns)
+    successors = {old: new for new, old in proposed.predecessors.items()}  # groups may exchange their addresses
     steps = [PlanStep("stop", name, node) for name, node in current.items() if node and name not in future.groups]
-    for name, target in place_groups(future, now_ns).items():
+    concerned = moves.list_concerned(state, proposed.groups)
+    for name, successor in successors.items():
+        if name != successor and name in concerned and current[name]:
+            moves.keep_location(future, future.groups[successor], current[name], now_ns)
+    assumed = Assumptions(started=frozenset(filter(state.is_omitted, current)))
+    targets = place_groups(future, now_ns, assumed)
+    for name in sorted(moves.list_interrupted(state, proposed.groups)):
+        if current.get(name) and name in successors:
+            _require_prerequisites(future.groups[successors[name]].definition, targets)
+    for name, target in targets.items():
         group, source = future.groups[name], current.get(name, "")
-        if name not in current and future.is_enabled(name):
+        was_enabled = name in current and (source or state.is_enabled(name))
+        if future.is_enabled(name) and not was_enabled:
             steps.append(_forecast_start(group, target))
         elif not source:
             if group.definition.ordered_primary and target and not before.get(name):
@@ -82,18 +126,28 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
         elif target == before[name]:  # a move that is due in any case is no effect of the change
             target = source
         elif not target:
-            steps.append(PlanStep("stop", name, source))
+            steps.append(PlanStep("stop", successors.get(name, name), source))
         elif target != source:
             is_failback = not group.definition.runs_with and target in list_wanted_nodes(future, group, source)
             code = "plan-moves-to-preferred" if is_failback else "plan-moves-by-constraint"
             steps.append(PlanStep("move", name, source, target, code=code))
-        steps += _forecast_resources(state, group.definition, proposed, current, target, now_ns)
+        restarts_whole = name in concerned and bool(source) and target == source
+        if restarts_whole:
+            steps.append(PlanStep("move", name, source, source))
+        if future.is_enabled(name):
+            steps += _forecast_resources(state, group.definition, proposed, current, target, whole=restarts_whole)
     for name in current:
-        if _interrupts_services(state.groups[name], future):
+        if name in concerned or _interrupts_services(state.groups[name], future):
             planned = {step.subject for step in steps if not step.group}
             restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
             steps += [step for step in restarts if step.subject not in planned and _stays_ordered(future, step, name)]
     return steps
+
+
+def _require_prerequisites(group: GroupDef, targets: Mapping[str, str]) -> None:
+    """Refuse to restart a group that has kept running without a group which it needs in order to start."""
+    if targets[group.name] and not all(targets[name] for name in (*group.starts_after, *group.runs_with)):
+        raise CommandRefusedError("change-cannot-start", group=group.name)
 
 
 def _interrupts_services(group: Group, future: EngineState) -> bool:
@@ -144,20 +198,18 @@ def _find_active_node(state: EngineState, name: str, now_ns: int) -> str:
 
 
 def _forecast_resources(
-    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, now_ns: int
+    state: EngineState, new: GroupDef, proposed: ProposedGroups, current: Mapping[str, str], node: str, *, whole: bool
 ) -> Iterator[PlanStep]:
-    """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere)."""
-    old = state.groups[new.name].definition if new.name in current else None
+    """Yield the steps for the resources of a new or running group, which will run on `node` ("" for nowhere).
+
+    With `whole`, its unchanged resources restart too.
+    """
+    old = state.groups[new.name].definition if current.get(new.name) else None
     stops = list_stops(old, new) if old else []
     added = subtract(new.resources, old.resources if old else ())
     sources = _find_sources(state, proposed, current)
     moved = [resource for resource in added if get_kind(resource) in sources]
-    is_running = bool(old or moved or current.get(proposed.renamed.get(new.name, "")))
-    nodes = ", ".join(_list_unaccounted_servers(state, now_ns))
-    if nodes and _needs_all_servers(state, new, proposed):
-        if is_running:
-            raise CommandRefusedError("change-needs-nodes", group=new.name, nodes=nodes)
-        yield PlanStep("blocked", new.name, code="change-awaits-nodes", args=(("nodes", nodes),))
+    is_running = bool(old or moved or current.get(proposed.predecessors.get(new.name, "")))
     if is_running and added and not node:
         raise CommandRefusedError("change-cannot-start", group=new.name)
     owner = current.get(new.name, "")
@@ -169,7 +221,7 @@ def _forecast_resources(
             is_from_here = get_kind(resource) in map(get_kind, stops)
             source = owner if is_from_here else sources[get_kind(resource)]
             yield PlanStep("move", resource.name, source, node, group=new.name)
-        elif resource.identity in {stopped.identity for stopped in stops}:
+        elif resource.identity in {stopped.identity for stopped in stops} or (whole and resource not in added):
             yield PlanStep("move", resource.name, owner, owner, group=new.name)
         elif old and resource in added:
             yield PlanStep("start", resource.name, node, group=new.name)
@@ -187,33 +239,16 @@ def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping
     }
 
 
-def _needs_all_servers(state: EngineState, new: GroupDef, proposed: ProposedGroups) -> bool:
-    """True if the change could not be completed while a server is unaccounted for."""
-    group = state.groups.get(new.name)
-    added = list(new.resources)
-    if group is not None and (group.exclusive or not new.exclusive):
-        added = subtract(added, group.definition.resources)
-    earlier_keys = {*state.exclusive_keys, *state.former_exclusive_keys}
-    return clearance.needs_all_servers(new, added, earlier_keys, clearance.list_exclusive_keys(proposed.groups))
-
-
-def _list_unaccounted_servers(state: EngineState, now_ns: int) -> list[str]:
-    """Return the servers that could neither probe a new resource nor are known to run nothing."""
-    absent = (state.peers[node] for node in state.absent_nodes(now_ns) if node in state.config.resource_nodes)
-    unaccounted = {peer.name for peer in absent if not clearance.runs_nothing(state, peer, now_ns)}
-    return sorted(unaccounted.union(state.unfenced_nodes(now_ns)))
-
-
 def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) -> EngineState:
     """Return a state in which all nodes have loaded the definitions. It shares parts with `state`: do not step it."""
     groups = {definition.name: _assume_definition(state, definition, now_ns) for definition in proposed.groups}
-    overrides = OverrideSet(state.overrides.all())
-    for name in groups.keys() - state.groups.keys():
-        command = Command(
-            CommandVerb.INHERIT, group=name, other=proposed.renamed.get(name, ""), restore=proposed.restore
-        )
-        plan = planner.plan_command(state, command, now_ns)
-        planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
+    overrides = state.overrides.copy()
+    overrides.configure(proposed.groups, proposed.overrides)
+    for name in filter(state.is_omitted, state.groups):
+        overrides.amend(OMITTED_OVERRIDE, name, "")
+    stored = {(item.kind, item.subject) for item in overrides.all()}
+    if any((item.kind, item.subject) not in stored for item in proposed.overrides):
+        raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
     returns = tuple(change for change in undo.list_returns(proposed.restore) if change.subject in state.groups)
     plan = CommandPlan(Command(CommandVerb.UNDO), returns=returns)
     planner.apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)

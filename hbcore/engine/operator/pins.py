@@ -4,7 +4,8 @@ A pin is a pending move until the group has started on its node, and a preferenc
 the latest pin that has become a preference: its value is that pin's version, its author the pinned node, and it has
 the same reason and expiry. It outlasts that pin during a later move, so that canceling the move can restore the pin.
 
-An undo returns a group to a node with a temporary pin, which is a move that is canceled even if it succeeds.
+An undo, or a change in two versions, returns a group to a node with a temporary pin. That is a move that is canceled
+even if it succeeds.
 """
 
 from __future__ import annotations
@@ -12,11 +13,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.model.heartbeat import Override
+from hbcore.model.override import Override
 
 PIN_OVERRIDE, MOVED_OVERRIDE = "pin", "moved"
 # The authors that mark a temporary pin. After the second, the group's automatic failback is suspended.
-RETURN_AUTHOR, HELD_RETURN_AUTHOR = "hbctl undo", "hbctl undo (failback held)"
+RETURN_AUTHOR = "hbctl (temporary)"
+HELD_RETURN_AUTHOR = "hbctl (temporary, held)"
 
 
 def is_move_pending(overrides: OverrideSet, group: str) -> bool:
@@ -37,7 +39,7 @@ def set_pin(
 
 
 def is_returning(overrides: OverrideSet, group: str) -> bool:
-    """True if the group has the temporary pin of an undo."""
+    """True if the group has a temporary pin."""
     pin = overrides.get(PIN_OVERRIDE, group)
     return pin is not None and bool(pin.value) and pin.by in (RETURN_AUTHOR, HELD_RETURN_AUTHOR)
 
@@ -62,7 +64,10 @@ def begin_return(overrides: OverrideSet, group: str, node: str, *, now_s: int, h
 
 def complete_move(overrides: OverrideSet, pin: Override, now_s: int) -> None:
     """Turn a pin into a preference."""
-    _put_moved(overrides, pin.subject, pin.value, pin.version, pin, now_s)
+    version = str(pin.version)
+    overrides.put(
+        MOVED_OVERRIDE, pin.subject, version, now_s=now_s, by=pin.value, reason=pin.reason, expires_s=pin.expires_s
+    )
 
 
 def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> None:
@@ -78,21 +83,3 @@ def cancel_move(overrides: OverrideSet, group: str, *, now_s: int, by: str) -> N
     restored = replace(earlier, kind=PIN_OVERRIDE, value=earlier.by, version=pin.version + 1, at_s=now_s, by=by)
     overrides.merge([restored])
     overrides.amend(MOVED_OVERRIDE, group, str(restored.version))
-
-
-def inherit_progress(overrides: OverrideSet, group: str, old_name: str, *, now_s: int, by: str) -> None:
-    """Make the pin that a renamed group has inherited a pending move only if it was one under `old_name`."""
-    pin, moved = overrides.get(PIN_OVERRIDE, group), overrides.get(MOVED_OVERRIDE, old_name)
-    if pin is None or not pin.value:
-        return
-    if moved is None or not moved.value:
-        overrides.put(MOVED_OVERRIDE, group, "", now_s=now_s, by=by)
-        return
-    # The temporary pin of an undo is not inherited, so neither is its move.
-    is_pending = is_move_pending(overrides, old_name) and not is_returning(overrides, old_name)
-    _put_moved(overrides, group, moved.by, 0 if is_pending else pin.version, moved, now_s)
-
-
-def _put_moved(overrides: OverrideSet, group: str, node: str, version: int, source: Override, now_s: int) -> None:
-    reason, expires_s = source.reason, source.expires_s
-    overrides.put(MOVED_OVERRIDE, group, str(version), now_s=now_s, by=node, reason=reason, expires_s=expires_s)

@@ -25,11 +25,11 @@ from hbcore.engine.groups.blockers import (
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import (
     FROZEN_OVERRIDE,
-    MAX_STORED_OVERRIDES,
     NODE_MAINTENANCE_OVERRIDE,
     OverrideSet,
 )
@@ -47,7 +47,13 @@ from hbcore.engine.policy.target_placement import (
     place_groups,
 )
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, IGNORE_ARP_OVERRIDE, EngineState, definition_differs
+from hbcore.engine.state import (
+    FORCED_QUORUM_OVERRIDE,
+    IGNORE_ARP_OVERRIDE,
+    STOPPED_STATES,
+    EngineState,
+    definition_differs,
+)
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
     SUSPENSION_REASON,
@@ -59,7 +65,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, is_valid_name
+from hbcore.model.heartbeat import CheckHealth
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
@@ -83,7 +89,6 @@ SELF_CONTAINED_VERBS = (
     CommandVerb.IF_OFF,
     CommandVerb.FENCE,
     CommandVerb.FORCE_QUORUM,
-    CommandVerb.INHERIT,
     CommandVerb.RESTART,
     *MAINTENANCE_VERBS,
 )
@@ -158,8 +163,6 @@ def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: s
             pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
         else:
             overrides.put(kind, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
-    if plan.command.verb is CommandVerb.INHERIT and plan.overrides:
-        pins.inherit_progress(overrides, plan.command.group, plan.command.other, now_s=now_s, by=by)
     for change in plan.returns:
         pins.begin_return(overrides, change.subject, change.before.value, now_s=now_s, held=change.before.held)
 
@@ -174,8 +177,6 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
             _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
-            for donor in state.blocked_donors(group):  # the operator has not vouched for its resources
-                _clear_failures(donor, now_ns, confirms_stop=False)
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
@@ -718,6 +719,8 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
     group = _require_group(state, command)
+    if state.is_omitted(group.name):
+        raise CommandRefusedError("alarm-change-incomplete", group=group.name)
     location = locate_group(state, group, now_ns)
     if group.takeover_delayed:
         return _plan_manual_takeover(state, command, group, now_ns)
@@ -744,7 +747,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         expected = ()
     elif not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
-        if not location or report is None or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+        if not location or report is None or report.state in STOPPED_STATES:
             step = PlanStep(
                 "start", group.name, state.node_name, code="plan-start-if-vip-free", args=(("other", state.peer.name),)
             )
@@ -789,7 +792,7 @@ def _forecast_fencing(state: EngineState, group: Group, now_ns: int) -> Iterator
     if owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
         return
     peer = state.peers[owner]
-    if peer.state(now_ns) is PeerState.LOST and not state.is_known_off(peer):
+    if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield PlanStep("mode", owner, owner, code="plan-fence-first", args=(("node", owner),))
 
 
@@ -816,7 +819,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
 def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan stopping a group. If its holder is unreachable, the stop takes effect once communication resumes."""
     group = _require_group(state, command)
-    if not state.is_enabled(group.name):
+    if not state.is_wanted(group.name):
         stop = state.overrides.get("run", group.name)
         if stop is None or stop.reason != SUSPENSION_REASON:
             raise CommandRefusedError("already-stopped", group=group.name)
@@ -877,7 +880,7 @@ def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> Co
     steps = []
     reports = state.peer_reports(group)
     has_failures = any(entry.failures for entry in group.lifecycle.resources)
-    if has_failures or _has_failed_locally(group) or group.hooks.failed or state.blocked_donors(group):
+    if has_failures or _has_failed_locally(group) or group.hooks.failed:
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
         if report.failed or report.is_blocked:
@@ -993,7 +996,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
             elif blocker != Blocker.REPLICA_PEER_UNFENCED:
                 steps.append(PlanStep("blocked", name, node, code=blocker))
-        overrides.append(("off", command.node, incarnation, 0))
+        overrides.append((OFF_OVERRIDE, command.node, incarnation, 0))
         return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
     steps += _forecast_lone_starts(state, now_ns)
     warnings += _warn_of_missed_changes(state)
@@ -1042,7 +1045,7 @@ def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
         if (
             state.uses_majority
             and group.address_probe.peer_host_answered
-            and not state.is_confirmed_off(state.peers[node])
+            and not off.permits(state, state.peers[node], Purpose.TAKE_OVER, now_ns)
         ):
             base_ips = abbreviate_names(group.address_probe.peer_base_ips)
             raise CommandRefusedError("fence-vip-responds", node=node, group=group.name, ip=base_ips)
@@ -1062,7 +1065,11 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
             return False
         if group.frozen or group.takeover_delayed or eligibility.find_replica_obstacle(state, group, now_ns):
             return False
-        holders = {peer.name for peer in state.silent_holders(group, now_ns) if not state.is_down(peer, group, now_ns)}
+        holders = {
+            peer.name
+            for peer in state.silent_holders(group, now_ns)
+            if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)
+        }
         prerequisites = (*group.definition.starts_after, *group.definition.runs_with)
         awaited = [other for other in prerequisites if not state.running_node(other, now_ns)]
         return bool(holders or awaited) and holders <= {lost_node} and all(map(will_start, awaited))
@@ -1128,7 +1135,11 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     if refusal := forced_quorum.find_refusal(state, now_ns):
         raise CommandRefusedError(refusal[0], **refusal[1])
     absent, stale = state.absent_nodes(now_ns), forced_quorum.find_stale_confirmations(state, now_ns)
-    unfenced = [name for name in absent if name in stale or not state.is_confirmed_off(state.peers[name])]
+    unfenced = [
+        name
+        for name in absent
+        if name in stale or not off.permits(state, state.peers[name], Purpose.FORCE_QUORUM, now_ns)
+    ]
     steps = [PlanStep("mode", node, node, "", -1, "mode-forced", (("node", node),))]
     steps += [
         PlanStep("mode", name, name, "", -1, "declared-off", (("node", name),))
@@ -1149,7 +1160,7 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
     if unfenced and any(group.exclusive for group in waiting):
         warnings.append(("force-needs-fencing", (("nodes", ", ".join(unfenced)),)))
-    overrides = [("off", name, "", 0) for name in stale]
+    overrides = [(OFF_OVERRIDE, name, "", 0) for name in stale]
     overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))
     expected = tuple((step.subject, node) for step in steps if step.kind == "start")
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
@@ -1180,7 +1191,11 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
     steps = [PlanStep("start", group.name, node)]
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if is_silent and other in state.config.fenceable_nodes and not state.is_known_off(peer):
+    if (
+        is_silent
+        and other in state.config.fenceable_nodes
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ):
         steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
     return CommandPlan(
         command,
@@ -1189,37 +1204,6 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         level=4,
         expected=((group.name, node),),
     )
-
-
-def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Prepare the overrides for a group name that is about to be added to the configuration.
-
-    Any stop or pin left by an earlier group of that name is removed. If the group is being renamed from
-    `command.other`, it inherits the stop and pin of its old name. If an undo adds it, it gets its earlier overrides
-    and starts on its earlier node.
-    """
-    if command.group in state.groups:
-        raise CommandRefusedError("group-still-exists", group=command.group)
-    if not is_valid_name(command.group):
-        raise CommandRefusedError("bad-group-name", group=command.group[:MAX_NAME])
-    if len(state.overrides.all()) >= MAX_STORED_OVERRIDES:
-        raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
-    overrides = []
-    progress_differs = len({pins.is_move_pending(state.overrides, name) for name in (command.group, command.other)}) > 1
-    for kind in ("run", "pin"):
-        inherited = state.overrides.get(kind, command.other)
-        if kind == "pin":
-            inherited = pins.get_lasting_pin(state.overrides, command.other)
-        value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
-        if value != state.overrides.value(kind, command.group) or (kind == "pin" and progress_differs):
-            overrides.append((kind, command.group, value, expires_s))
-    changes = [item for item in command.restore if item.subject == command.group and undo.is_valid(state, item)]
-    overrides += undo.list_overrides(changes, state.unix_s(now_ns))
-    returns = undo.list_returns(changes)
-    if not overrides and not returns:
-        raise CommandRefusedError("nothing-to-inherit", group=command.group)
-    latest = {override[0]: override for override in overrides}
-    return CommandPlan(command, level=1, overrides=tuple(latest.values()), returns=returns)
 
 
 # -- Undo --------------------------------------------------------------------------------------------------------------
@@ -1232,7 +1216,7 @@ def read_settings(state: EngineState, now_ns: int) -> Settings:
 
 def _assume_executed(state: EngineState, plan: CommandPlan, now_ns: int) -> EngineState:
     """Return a state with the plan's overrides. It shares all other parts with `state`: do not step it."""
-    overrides = OverrideSet(state.overrides.all())
+    overrides = state.overrides.copy()
     apply_overrides(overrides, plan, state.unix_s(now_ns), state.node_name)
     return dataclasses.replace(state, overrides=overrides)
 
@@ -1413,7 +1397,6 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.STOP: _plan_group_stop,
     CommandVerb.RESTART: _plan_group_restart,
     CommandVerb.UNPIN: _plan_unpin,
-    CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_cleanup,
     CommandVerb.FENCE: _plan_fence,
     CommandVerb.FORCE_QUORUM: _plan_force_quorum,

@@ -13,7 +13,6 @@ Ownership is decided in one of two modes, which both implement `interface.Owners
 The other modules serve both modes:
 
 * `eligibility` decides which nodes can run a group.
-* `clearance` decides when the new resources of a changed group may start.
 * `target_placement` says where each group belongs, and `placement` decides when its owner moves it there.
 * `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `runs_with`, `starts_after` and `never_with`.
@@ -24,6 +23,8 @@ The other modules serve both modes:
 * `maintenance` freezes a group, and adopts it again afterwards.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
 * `arp_trust` discards the probe replies that a network sends in place of a node that is off.
+* `admission` decides whether new group definitions may be committed.
+* `moves` orders the two versions that move a resource between groups.
 * `reconfiguration` decides when a new node list may be loaded.
 * `protection_gaps` lists the faults that a group is not protected against.
 

@@ -14,6 +14,7 @@ from hbcore.engine.groups.blockers import (
 )
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import constraints, dependents, health, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
@@ -54,6 +55,17 @@ def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
     all_in_standby = all(find_blocker(state, node, group, now_ns) == Blocker.PEER_STANDBY for node in state.peers)
     return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
+
+
+def counts_as_stable(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer's `eligible_since_ns` is to begin or to continue.
+
+    Every change leaves the nodes with different versions for a moment, which must not restart a failback delay.
+    """
+    ignored = CONSTRAINT_BLOCKERS
+    if peer.group_history(group.wire_id).eligible_since_ns:
+        ignored |= {Blocker.CONFIG_DIFFERS}
+    return not find_blocker(state, peer.name, group, now_ns, ignored)
 
 
 def is_barred_by_fault(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -182,8 +194,10 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.DUPLICATE_NAME
     if state.membership.leaving:
         yield Blocker.LEAVING
-    if not state.is_enabled(group.name):
+    if not state.is_wanted(group.name):
         yield Blocker.STOPPED
+    if state.is_omitted(group.name):
+        yield Blocker.OMITTED
     if state.is_standby(state.node_name) and not replication.has_only_current_copy(group):
         yield Blocker.STANDBY_HERE
     code = replication.find_local_blocker(state, group, now_ns)
@@ -201,7 +215,8 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.TAKEOVER_DELAYED
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
-    if state.is_outdated(group) and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
+    lacks_version = state.is_outdated or state.is_disputed(group)
+    if lacks_version and not (group.lifecycle.is_managed or group.lifecycle.fully_running):
         yield Blocker.CONFIG_DIFFERS
     if state.uses_majority and _is_cut_off(state, group, now_ns):
         yield Blocker.CUT_OFF
@@ -218,8 +233,7 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
                 yield Blocker.STILL_ANSWERS
             elif group.environment.device and not group.address_probe.next_round_ns:
                 yield Blocker.HOST_NOT_INSPECTED  # the first probe, as after a reload, has not ended
-    # In two-node mode, the claim is what accounts for a silent peer.
-    is_pending = not group.is_applied or (state.uses_majority and not group.is_cleared)
+    is_pending = not group.is_applied or (group.phase is GroupPhase.IDLE and group.lifecycle.has_unprobed)
     if is_pending and group.lifecycle.stopped:
         yield Blocker.CHANGE_PENDING
 
@@ -229,8 +243,8 @@ def _rests_on_confirmation(state: EngineState, group: Group, now_ns: int) -> boo
 
     See docs/decisions/0003, point 4.
     """
-    confirmations = (state.overrides.get("off", peer.name) for peer in state.silent_holders(group, now_ns))
-    return any(off is not None and off.value and off.by not in state.config.nodes for off in confirmations)
+    confirmations = (off.find_replicated(state, peer) for peer in state.silent_holders(group, now_ns))
+    return any(confirmation is not None and confirmation.by_operator for confirmation in confirmations)
 
 
 def _is_cut_off(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -293,7 +307,8 @@ def _peer_blockers(state: EngineState, peer: PeerView, group: Group, now_ns: int
     if peer_report.refuses_start:
         yield Blocker.PEER_FAILED
     elif not peer_report.ready and not standby:
-        yield Blocker.PEER_NOT_READY
+        newest = max(state.config.version.number, state.config_sync.newest.number)
+        yield Blocker.CONFIG_DIFFERS if peer.report.config_version.number < newest else Blocker.PEER_NOT_READY
     check = state.connectivity.get(group.environment.ping_target)
     if (
         peer_report.connectivity is Connectivity.FAILED

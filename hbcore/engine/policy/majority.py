@@ -11,21 +11,22 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
-from hbcore.engine.membership import quorum
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import delayed_takeover, eligibility
+from hbcore.engine.policy import delayed_takeover, eligibility, moves
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, OwnershipState
 
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
@@ -40,9 +41,7 @@ ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
-        peer.group_history(group.wire_id).set_eligible(
-            not eligibility.find_blocker(state, peer.name, group, now_ns, CONSTRAINT_BLOCKERS), now_ns
-        )
+        peer.group_history(group.wire_id).set_eligible(eligibility.counts_as_stable(state, peer, group, now_ns), now_ns)
     election = group.election
     if election.vote not in (NOBODY, state.node_name):
         if _is_candidate(state, group, election.vote, now_ns):
@@ -109,6 +108,8 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def release(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
+    if state.is_omitted(group.name):  # it is to start here again
+        return
     if not group.checks.failing:  # such a node defers to healthy ones anyway, and is needed if they fail too
         group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
 
@@ -126,7 +127,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     """Track whether this node knows on which nodes an exclusive group's resources may be running.
 
     The result goes into `group.is_located`. Every server must be accounted for, by this node or by a
-    live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
+    live peer: a silent one may be running those resources, possibly in a group that has since been changed or
     deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """
     if not group.exclusive or group.frozen:
@@ -150,10 +151,12 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
 
     That is the case if it has left, is down, or is live and has probed the same definition of the group.
     """
+    if state.is_idle_and_outdated(peer, group, now_ns):
+        return True
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
         return report is not None and report.digest == group.digest and not report.frozen
-    return peer.left or state.is_down(peer, group, now_ns)
+    return peer.left or off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)
 
 
 def _track_candidate(peer: PeerView, group: Group) -> None:
@@ -253,12 +256,11 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     """
     peer = state.peers[group.election.vote]
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if not silent or state.is_confirmed_off(peer, group.election.incarnation):
+    watched = group if group.exclusive else None
+    if not silent or off.permits(state, peer, Purpose.TAKE_OVER, now_ns, watched, group.election.incarnation):
         return True
     if group.exclusive:
-        return state.is_down(peer, group, now_ns, group.election.incarnation) or _is_vote_superseded(
-            state, group, now_ns
-        )
+        return _is_vote_superseded(state, group, now_ns)
     report = peer.group_report(group.wire_id)
     expired = now_ns - peer.lost_at_ns() >= state.address_lifetime_ns(peer)
     return report is None or report.armed or not group.definition.addresses or expired
@@ -325,20 +327,17 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     active = _live_active_nodes(state, group, now_ns)
     if candidates := active or _peer_candidates(state, group, now_ns):
         # A node that would have to start the group gets no vote while the group may still run elsewhere.
-        if active or not state.nodes_not_stopped(group, now_ns):
+        if active or not _must_withhold_vote(state, group, candidates[0], now_ns):
             _cast_vote(state, group, candidates[0], now_ns)
         group.decision = "votes"
         return
     group.decision = "free"
-    available = _count_fresh_votes(state, group, NOBODY, now_ns)
-    if group.configured.exclusive and group.phase is GroupPhase.FOUND:
-        # The group is becoming exclusive. Peers on which it already is vote for the node that runs it, unasked.
-        available = _count_attainable_votes(state, group, now_ns)
-    if available < state.majority:
+    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
-    if not delayed_takeover.is_reservation_current(state, group, now_ns):
+    may_miss_stop = group.lifecycle.stopped and state.is_catching_up(now_ns)
+    if may_miss_stop or not delayed_takeover.is_reservation_current(state, group, now_ns):
         election.unclaimed_since_ns = 0
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
@@ -346,8 +345,8 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     # end of the rollout.
     if (
         not election.unclaimed_since_ns
-        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.AFTER)
-        or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group))
+        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER)
+        or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group, now_ns))
     ):
         election.unclaimed_since_ns = now_ns
     if (
@@ -365,6 +364,22 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     group.decision = "claims"
     if group.phase is GroupPhase.IDLE:
         group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+
+
+def _must_withhold_vote(state: EngineState, group: Group, candidate: str, now_ns: int) -> bool:
+    """True if the group may still be running somewhere, so that `candidate` must not start it.
+
+    If the candidate has a newer version, it suffices that a server has probed the definition in that version.
+    """
+    nodes = set(state.nodes_not_stopped(group, now_ns))
+    version = state.peers[candidate].report.config_version
+    if version.number > state.config.version.number:
+        for node, report in _live_reports(state, group, now_ns).items():
+            peer = state.peers[node]
+            has_applied = peer.report.config_version == version and report.digest != NOT_APPLIED
+            if has_applied and report.state in STOPPED_STATES and not state.is_forced_peer(peer):
+                nodes.discard(node)
+    return bool(nodes)
 
 
 def _may_owner_reappear(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -391,18 +406,20 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
         return 0
     if group.exclusive and would_hand_over(state, group, now_ns):
         return DURABLE_CLAIM_TIMEOUT_NS
-    return state.lease.grace_ns if _is_new(state, group) else PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
+    if _is_new(state, group, now_ns):
+        return state.lease.grace_ns
+    return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
 
 
-def _is_new(state: EngineState, group: Group) -> bool:
-    """True if no node is known to have owned the group, and it is stopped here."""
-    return state.next_epoch(group) == 1 and group.lifecycle.stopped
+def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is stopped here, and either has had no known owner or was just omitted."""
+    return (state.next_epoch(group) == 1 or moves.was_just_omitted(state, group, now_ns)) and group.lifecycle.stopped
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
     """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
     blocker = eligibility.find_blocker(state, node, group, now_ns)
-    if _is_new(state, group):
+    if _is_new(state, group, now_ns):
         return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
     return blocker == Blocker.PEER_NOT_READY and state.peers[node].report.overrides_digest != state.overrides.digest()
 
@@ -423,7 +440,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
-        group.lifecycle.set_lease_expiry(0)
+        group.lifecycle.expired_ns = 0
         group.decision = "majority"
         return
     if group.exclusive and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped

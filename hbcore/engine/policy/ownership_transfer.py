@@ -12,7 +12,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.groups.ownership import INHERITED
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import STOPPED_STATES, EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
 from hbcore.model.pulse_snapshot import PulseSnapshot
 
@@ -33,7 +33,7 @@ def inherit_ownership(state: EngineState, snapshot: PulseSnapshot) -> None:
         if lease := snapshot.leases.get(group.name):
             group.ownership.inheritable = lease.owned
             group.settled = lease.alone and was_alone
-        elif report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+        elif report.state in STOPPED_STATES:
             group.ownership.inheritable = report.ownership is OwnershipState.HOLDS
 
 
@@ -62,7 +62,8 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if not inputs.peer_heard and inputs.peer is not PeerState.LEFT:
         return
     if report is None:
-        if inputs.peer is PeerState.LEFT and not group.is_owner and group.phase in UNSTARTED_PHASES:
+        runs_nothing = inputs.peer is PeerState.LEFT or state.is_idle_and_outdated(state.peer, group, now_ns)
+        if runs_nothing and not group.is_owner and group.phase in UNSTARTED_PHASES:
             take_ownership(state, group, ownership.epoch + 1, now_ns, "bye")
         return
     if ownership.released and report.ownership is OwnershipState.HOLDS and report.epoch >= ownership.epoch:
@@ -86,7 +87,7 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
         _confirm_ownership(state, group, report)
         if group.is_owner and group.phase is GroupPhase.CLAIMING:  # the claim is no longer needed
             lifecycle.return_to_idle_or_found(now_ns)
-    if _is_unowned(state, group, inputs) and not state.is_preferred(group):
+    if _is_unowned(state, group, inputs) and state.failback_node(group) != state.node_name:
         release_ownership(state, group, now_ns)
     if group.is_owner and ownership.contested and inputs.peer is PeerState.TWO_WAY and not inputs.peer_holds:
         ownership.set_contested(False)

@@ -9,13 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.maintenance import find_instances
+from hbcore.engine.policy import admission, moves
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import ClusterConfig, GroupDef, LinkConfig, Voters
+from hbcore.model.config import ClusterConfig, LinkConfig, Voters
 from hbcore.model.config_sync import NodeVersion
-from hbcore.model.group_change import has_same_resources, list_stops
+from hbcore.model.group_change import list_stops
 
 
 def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
@@ -25,45 +27,49 @@ def list_node_versions(state: EngineState, now_ns: int) -> list[NodeVersion]:
     for name, peer in state.peers.items():
         report = peer.report
         if name in live and report.config_version.number:
-            nodes.append(NodeVersion(name, report.config_version, report.proposal, name in state.config.witnesses))
+            is_witness = name in state.config.witnesses
+            has_same_overrides = report.overrides_digest == state.overrides.digest()
+            nodes.append(NodeVersion(name, report.config_version, report.proposal, is_witness, has_same_overrides))
     return nodes
 
 
-def needs_operator(state: EngineState, proposed: ClusterConfig, now_ns: int) -> bool:
-    """True if a change would stop or lock out an exclusive resource on this node, or alter a group in maintenance.
+def list_still_held(state: EngineState, held: Iterable[str], now_ns: int) -> tuple[str, ...]:
+    """Return the groups `held` since the boot, without those that a node now runs under this node's version.
 
-    It is also true if the change may rename a stopped group, because only a command carries the stop over.
+    Taking such a group over only continues what the cluster does already (docs/decisions/0047).
     """
+    return tuple(name for name in held if not _find_current_owner(state, name, now_ns))
+
+
+def _find_current_owner(state: EngineState, name: str, now_ns: int) -> str:
+    """Return the live node that runs the group under this node's version; "" if there is none."""
+    if name not in state.groups or state.maintenance_of(name):  # its recorded owner may not run it
+        return ""
+    owner = state.running_node(name, now_ns)
+    if owner in state.peers and state.peers[owner].report.config_version != state.config.version:
+        return ""
+    return owner
+
+
+def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: int) -> admission.Refusal | None:
+    """Return why edited files may not commit by themselves, or None. All but `admission.PENDING` need an operator.
+
+    They must be admitted like any change, and must neither stop nor lock out a running exclusive resource.
+    """
+    if refusal := admission.find_refusal(state, proposed.groups, now_ns, local_only=True):
+        return refusal
     definitions = {group.name: group for group in proposed.groups}
-    names = {group.name for group in state.config.groups}
-    if definitions.keys() - names and not all(map(state.is_enabled, names - definitions.keys())):
-        return True
-    locks_out = bool(state.config.list_reserving_nodes(proposed) - {state.node_name})
+    interrupted = moves.list_interrupted(state, proposed.groups)
+    reserving = state.config.list_reserving_nodes(proposed)
     for name, group in state.groups.items():
-        is_at_risk = group.exclusive and not group.lifecycle.stopped
-        if is_at_risk and (locks_out or list_stops(group.definition, definitions.get(name))):
-            return True
-    return bool(find_frozen_change(state, proposed.groups, proposed.voters, now_ns))
-
-
-def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], voters: Voters, now_ns: int) -> str:
-    """Return a group in maintenance whose resources a new configuration would change; "" if there is none.
-
-    The recorded owner, and any node to which the group was moved by hand, must also remain able to run it.
-    """
-    new = {definition.name: definition for definition in definitions}
-    for name, group in state.groups.items():
-        if (override := state.maintenance_of(name)) is None or group.is_removed:
+        owner = _find_current_owner(state, name, now_ns) if group.lifecycle.stopped else state.node_name
+        if not group.exclusive or not owner:
             continue
-        old, definition = group.configured, new.get(name)
-        holders = {override.owner, *find_instances(state, group, now_ns)} - {""}
-        if (
-            definition is None
-            or not has_same_resources(old, definition)
-            or not holders <= {*voters.nodes} & {*definition.prefer}
-        ):
-            return name
-    return ""
+        if others := reserving - {owner}:
+            return admission.Refusal("fence-storage-in-use", {"group": name, "owner": owner, "node": min(others)})
+        if name in interrupted or list_stops(group.definition, definitions.get(name)):
+            return admission.Refusal("edits-stop-exclusive", {"group": name})
+    return None
 
 
 def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int) -> list[str]:
@@ -73,7 +79,7 @@ def find_impatient_peers(state: EngineState, unaware: Iterable[int], now_ns: int
     does not matter. Neither do lost peers that cannot form a majority.
     """
     peers = [state.peers[state.config.name_of(index)] for index in unaware]
-    peers = [peer for peer in peers if not _is_safely_removable(state, peer, now_ns)]
+    peers = [peer for peer in peers if not off.permits(state, peer, Purpose.RECONFIGURE, now_ns)]
     if state.uses_majority and len(state.config.nodes) - len(peers) >= state.majority:
         peers = [peer for peer in peers if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN)]
     return [peer.name for peer in peers]
@@ -126,11 +132,11 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
     if any(peer.last_header is not None and peer.report.config_digest == digest for peer in state.peers.values()):
         return "", ""
     for name in sorted(removed):
-        if not _is_safely_removable(state, state.peers[name], now_ns):
+        if not off.permits(state, state.peers[name], Purpose.RECONFIGURE, now_ns):
             return "reload-node-not-stopped", name
     forced = bool(state.find_forced_node(now_ns))
     for name, peer in state.peers.items():
-        if name in removed or (forced and _is_safely_removable(state, peer, now_ns)):
+        if name in removed or (forced and off.permits(state, peer, Purpose.RECONFIGURE, now_ns)):
             continue
         if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < state.lease.deadtime_ns:
             return "reload-node-unreachable", name
@@ -139,15 +145,6 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
         if state.uses_majority and (group := _find_vote_disagreement(state, peer)):
             return "reload-owner-disputed", group
     return "", ""
-
-
-def _is_safely_removable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer runs nothing and its votes are void: it left a deadtime ago, or is confirmed off."""
-    peer_state = peer.state(now_ns)
-    left = peer_state is PeerState.LEFT and now_ns - peer.left_ns >= state.lease.deadtime_ns
-    return left or (
-        peer_state in (PeerState.LOST, PeerState.NEVER_SEEN) and (state.is_confirmed_off(peer) or peer.fenced)
-    )
 
 
 def _find_vote_disagreement(state: EngineState, peer: PeerView) -> str:

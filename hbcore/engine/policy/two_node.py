@@ -6,13 +6,14 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
     GroupPhase,
     OwnershipLoss,
 )
+from hbcore.engine.membership import off
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.policy import eligibility, ownership_transfer
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_inputs import decision_inputs
@@ -104,7 +105,7 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
         group.settled = False
     elif inputs.fenced or (silent_ns >= state.lease.settled_ns and inputs.connectivity_ok):
         group.settled = True
-    is_eligible = not eligibility.find_peer_blocker(state, group, now_ns, CONSTRAINT_BLOCKERS)
+    is_eligible = eligibility.counts_as_stable(state, state.peer, group, now_ns)
     state.peer_history(group).set_eligible(is_eligible and state.peer.two_way_for_ns(now_ns) > 0, now_ns)
     check = state.connectivity.get(group.environment.ping_target)
     report = state.peer.group_report(group.wire_id)
@@ -262,7 +263,7 @@ def _decide_as_non_owner(
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)
         group.log.add("takeover-canceled", "warning", row=row.name)
-    elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs):
+    elif row.action in (TableAction.BLOCK, TableAction.FENCE) and _is_still_owner(state, group, inputs, now_ns):
         group.ownership.confirm(group.ownership.epoch, "found")
     return Wait()
 
@@ -283,7 +284,7 @@ def _is_obstructing_peer(state: EngineState, group: Group, inputs: DecisionInput
     )
 
 
-def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
     """True if hbcored has crashed under a group that it ran, and the silent peer has not taken that group over.
 
     Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
@@ -293,7 +294,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs) ->
     has_kept_running = group.phase is GroupPhase.FOUND and lifecycle.is_managed and lifecycle.fully_running
     if not has_kept_running or not group.ownership.assigned or group.takeover_delayed:
         return False
-    if state.peer.heard_ns or _find_startup_doubt(state):
+    if state.peer.heard_ns or _find_startup_doubt(state, now_ns):
         return False
     return state.config.trusts_arp and inputs.vip is VipStatus.FREE
 
@@ -302,13 +303,14 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
     if group.phase not in UNSTARTED_PHASES:
         return "stopping"
-    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state)
+    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, now_ns)
     if code:
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
         return "waits-for-stop"
     # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
-    if now_ns < group.claim.backoff_until_ns and not (state.needs_off_proof(group) and state.peer.fenced_by_device):
+    has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer)
+    if now_ns < group.claim.backoff_until_ns and not has_fenced:
         return "peer-claim"
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS
@@ -318,13 +320,15 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     return ""
 
 
-def _find_startup_doubt(state: EngineState) -> str:
+def _find_startup_doubt(state: EngineState, now_ns: int) -> str:
     """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
     if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
         return "node-list-differs"
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
     # The peer would not wait for the end of the longer leases (docs/decisions/0040).
-    return "timing-unconfirmed" if is_longer and not state.peer.fenced else ""
+    if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns):
+        return "timing-unconfirmed"
+    return ""
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
@@ -381,8 +385,6 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         group.decision,
     )
     group.record_takeover(state.peer.name)
-    if group.exclusive and inputs.peer is PeerState.LOST:  # the evidence concerns the peer, whichever groups it has
-        group.grant_clearance()
     if group.address_probe.foreign_macs:
         group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
 

@@ -117,6 +117,24 @@ MESSAGES: dict[str, str] = {
     "review-reload": "{node} will load its configuration files, which are not in use yet.",
     "review-timing-steps": "The timing changes in two steps. All nodes first load keepalive {keepalive} and deadtime "
     "{deadtime}, which works with both the old and the new timing.",
+    "review-two-versions": "Resources move between groups, or a group's first resource or exclusivity changes. The "
+    "groups concerned stop first, and start again with the new configuration.",
+    "review-omitting": "Waiting until the groups concerned have stopped on all nodes.",
+    "review-resumes": "The groups that an incomplete change has stopped may start again.",
+    "change-needs-stop": "this change requires stopping {groups}. Pass --yes for a restart on the same node. Or run "
+    "`{commands}`, repeat the change, and run `hbctl group start GROUP`, which may choose another node.",
+    "change-group-unprobed": "this change restarts {group}, which could not start until {node} has probed it. Resolve "
+    "what `hbctl group show {group}` reports. To accept the outage, run `hbctl group stop {group}` first.",
+    "change-not-omitted": "{group} could start during this change. Repeat the command.",
+    "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
+    "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "
+    "there by hand, and run `hbctl group cleanup {group}`.",
+    "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Repeat the command, or run "
+    "`hbctl config apply` to continue with the files as they are. Cause: {reason}",
+    "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "
+    "incomplete. To start them with the files as they are, run `hbctl config apply`.",
+    "change-move-with-ha-cf": "This change needs two versions, so it cannot include a manual edit of ha.cf. Undo "
+    "that edit, repeat the command, and then change ha.cf.",
     "review-timing-first": "Step 1 of 2: intermediate timing.",
     "review-timing-second": "Step 2 of 2: new timing.",
     "change-timing-incomplete": "The change stopped at the intermediate timing, which is safe to use. Repeat the "
@@ -154,9 +172,9 @@ MESSAGES: dict[str, str] = {
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
-    "change-would-start": "Nothing was written: {group} is stopped or in maintenance, and would start as {name}. Make "
-    "this change while hbcored runs, without --local. To let the group start, edit the files and run `hbctl config "
-    "apply --local --force`.",
+    "change-group-ambiguous": "haresources:{line}: the group that begins with {resource} was {previous}, but the names "
+    "in hbcore.yaml suggest another group. Change only one group's name or first resource, run `hbctl config apply`, "
+    "and then make the other change.",
     "change-on-witness": "{node} is a witness, and cannot administer the cluster. Run this command on a server.",
     "version-withheld": "{node} does not send version {number} to a witness, because it contains a secret or names "
     "no witness. Run `hbctl config check` there.",
@@ -171,12 +189,12 @@ MESSAGES: dict[str, str] = {
     "config-files-applied": "configuration version {version} applied from the edited files",
     "config-helper-failed": "the helper process failed: {error}",
     "alarm-config-diverged": "{node} and {peers} have committed different configurations. Running groups continue, "
-    "but those that differ may not fail over. Run `hbctl config apply --force` on the node with the correct one",
-    "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and starts no group "
-    "that differs. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
+    "but may not fail over. Run `hbctl config apply --force` on the node with the correct one",
+    "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and takes over no "
+    "group. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
     "config history` on the nodes before you replace its files with `hbctl config copy`",
-    "alarm-config-lost": "{node} runs configuration version {version}, and no server with version {newest} is up. "
-    "Groups that differ do not start. Start that server, or continue without its changes: `hbctl config apply --local "
+    "alarm-config-lost": "{node} runs configuration version {version}, and takes over no group. No server with version "
+    "{newest} is up. Start that server, or continue without its changes on another server: `hbctl config apply --local "
     "--force`",
     "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs. Run "
     "`hbctl config apply` or `hbctl config discard` there",
@@ -196,8 +214,24 @@ MESSAGES: dict[str, str] = {
     "show-applying": "applying version {version} ({done} of {total} nodes)",
     "edits-committed": "The edited files are committed as version {version}.",
     "edits-proposed": "The edited files are not committed yet, and version {version} still runs. They take effect "
-    "once all nodes have loaded them, unless they stop an exclusive resource. To apply them now, run `hbctl config "
-    "apply`.",
+    "once all nodes have loaded them. To apply them now, run `hbctl config apply`.",
+    "edits-need-operator": "Nothing was reloaded: {reason}",
+    "edits-stop-exclusive": "they would stop resources of the exclusive group {group}. Run `hbctl config apply` or "
+    "`hbctl config discard` there",
+    "alarm-config-needs-operator": "the edited files on {node} cannot take effect by themselves: {reason}",
+    "help-others-stopped": "with --local, or while hbcored is stopped: confirm that the other servers are off, or have "
+    "hbcored and its groups stopped",
+    "local-assumes-stopped": "This changes resources without asking the other servers. Each of these must be off, or "
+    "have hbcored and its groups stopped: {nodes}.",
+    "local-assumes-members": "This changes the node list without asking the other nodes. Each one that does not have "
+    "these files yet must be off, or have hbcored and its groups stopped.",
+    "local-confirm": "Have you verified that? [y/N]",
+    "local-unconfirmed": "Nothing was written. {assumption} Verify that, and repeat the command with --others-stopped.",
+    "local-server-running": "Nothing was written: hbcored is running on {node}, so resources cannot be changed with "
+    "--local. Omit that option, or run `hbctl cluster stop` there. Without a tunnel, copy the edited files to all "
+    "nodes, and run `hbctl config apply`.",
+    "local-address-answers": "Nothing was written: another host answers for {ip}, so a server still runs its group. "
+    "Make the change there, or stop it with `hbctl cluster stop`.",
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
     "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
     "use the edited files in {path} instead, run `hbctl config apply --local`.",

@@ -130,12 +130,12 @@ MESSAGES: dict[str, str] = {
     "asked-group-restart": "restart requested for {about}",
     "asked-group-move": "move requested for {about}",
     "asked-group-unpin": "removal of the pin requested for {about}",
-    "asked-group-inherit": "{about}: overrides transferred to the group's new name",
     "asked-undo": "undo of a command requested",
     "asked-cleanup": "failures of {about} cleared",
     "asked-fence": "{about} confirmed off by operator",
     "asked-power-off": "fencing requested for {about}",
     # -- Causes, shown in parentheses in an event ----------------------------------------------------------------------
+    "cause-omitted": "configuration change",
     "cause-stopped-by-operator": "by operator",
     "cause-pinned": "moved by operator",
     "cause-duplicate-name": "duplicate node name",
@@ -182,6 +182,7 @@ MESSAGES: dict[str, str] = {
     "cause-abandoned": "hbcored was unresponsive for too long",
     "cause-peer-answers": "the peer still answers for the virtual IP",
     # -- Reasons for a group's placement -------------------------------------------------------------------------------
+    "why-omitted": "stopped for a configuration change",
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
     "why-pinned": "moved to {preferred_node} by operator; `hbctl group unpin {group}` allows failback",
     "why-pinned-elsewhere": "pinned to {preferred_node} by operator; `hbctl group unpin {group}` removes the pin",
@@ -197,7 +198,7 @@ MESSAGES: dict[str, str] = {
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
-    "why-config-differs": "the nodes do not have the same definition of it yet: see the alarms in `hbctl status`",
+    "why-config-differs": "the nodes do not have the same configuration yet: see the alarms in `hbctl status`",
     "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node: start sbd there",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl config check`",
     "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl config check`",
@@ -478,6 +479,8 @@ MESSAGES: dict[str, str] = {
     "group cleanup {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
+    "alarm-change-incomplete": "{group} stays stopped until a configuration change is complete. If that was "
+    "interrupted, repeat its command, or run `hbctl config apply` to continue with the files as they are",
     "alarm-suspended": "{group} stays stopped until `hbctl cluster start --all`",
     "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
     "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
@@ -539,8 +542,16 @@ MESSAGES: dict[str, str] = {
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
-    "change-needs-nodes": "the changed group {group} could not start while {nodes} cannot be reached. Bring that "
-    "node back, or run `hbctl node fence NODE` first",
+    "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
+    "changed. Bring it back, or run `hbctl node fence {node}`. If you are sure that it is off, run "
+    "`hbctl fence confirm {node}`",
+    "change-departure-in-doubt": "{node} has left the cluster, but not every node can confirm that, for example after "
+    "a reboot. A change of resources could get it fenced. Run `hbctl cluster start` on {node}, or power it off and run "
+    "`hbctl fence confirm {node}`",
+    "change-awaits-earlier": "{node} has not applied an earlier change yet, and resources change one version at a "
+    "time. See `hbctl status` on {node}, and then try again",
+    "change-stop-failed": "{node} has failed to stop a resource that an earlier change made obsolete. Stop it by hand, "
+    "run `hbctl group cleanup {group}` on {node}, and then try again",
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "switches over to its preferred node automatically",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
@@ -570,8 +581,6 @@ MESSAGES: dict[str, str] = {
     "already-confirmed-off": "{node} is already known to be off",
     "not-pinned": "{group} is not pinned to a node",
     "already-running": "{group} is already running on {node}",
-    "group-still-exists": "group {group} still exists",
-    "nothing-to-inherit": "{group} has no overrides",
     "already-stopped": "{group} is already stopped",
     "nothing-to-clean": "{group} has no known failures to clear",
     "no-such-resource": "{group} has no resource {resource}; available: {known}",
@@ -590,7 +599,6 @@ MESSAGES: dict[str, str] = {
     "the wrong machine was powered off",
     "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
     "stops responding",
-    "bad-group-name": "invalid group name: {group}",
     "too-many-overrides": "the cluster has reached its limit of {max} overrides",
     "fence-no-device": "{node} has no fence device (`fencing` in hbcore.yaml). If you have verified that it is off, "
     "run `hbctl fence confirm {node}`",
@@ -737,6 +745,8 @@ MESSAGES: dict[str, str] = {
     "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
     "{name}. Try again in a few seconds",
     "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
+    "reload-agent-missing": "reload refused: {name} is running, but its agent is missing or unusable. See `hbctl "
+    "config check`, restore the agent, then run `hbctl system reload`",
     "reload-secret-unusable": "reload refused: a running group needs the secret file {name}, which is missing or "
     "unusable. See `hbctl config check`, correct the file, then run `hbctl system reload`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",

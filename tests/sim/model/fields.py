@@ -158,12 +158,13 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     EngineState: _field_spec(
         constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
-        " alarm_flags exclusive_keys former_exclusive_keys unverified_replicas damped_on_peers placement_cache",
+        " alarm_flags unverified_replicas damped_on_peers placement_cache",
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
     ConfigSync: _field_spec(
-        constant="digest pending_digest node_list_mismatch_ns proposal damaged_version", reset={"mismatch": bool}
+        constant="digest pending_digest node_list_mismatch_ns proposal damaged_version newest compatible_version",
+        reset={"mismatch": bool},
     ),
     PulseStatus: _field_spec(
         constant="watchdog_error steady_state initial_ping_sent_ns",
@@ -189,13 +190,11 @@ FIELDS: dict[type, FieldSpec] = {
         reset={
             "links": dict,
             "change_count": int,
+            "has_matched_overrides": bool,  # the model has no overrides
             "left_ns": int,
             "known_lost_ns": int,  # only the status reads it
             "heard_since_ns": int,  # matters only if the grace period is longer than the deadtime
-            "fenced_incarnation": lambda: -1,
-            "fenced_ns": int,
-            "fenced_by_device": bool,
-            "confirmed_by_operator": bool,
+            "confirmation": lambda: None,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
             "last_header": lambda: None,
@@ -216,8 +215,7 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     Group: _field_spec(
         constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks"
-        " sharing_groups is_removed donors resource_ids cleared_ids needs_all_servers definition_seq superseded_by"
-        " unloaded_version added_keys",
+        " sharing_groups is_removed",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log isolated_since_ns",
         reset={
@@ -290,7 +288,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     ResourceState: _field_spec(
-        constant="resource is_obsolete is_deferred is_unprobed",
+        constant="resource is_obsolete deferral",
         verbatim="state operation record",
         custom="op",
         reset={
@@ -304,14 +302,12 @@ FIELDS: dict[type, FieldSpec] = {
             "lacks_software": bool,
             "has_said_running": bool,
             "has_said_stopped": bool,
-            "presumed_running": bool,
-            "is_dead": bool,
-            "is_stop_unverified": bool,
+            "start_evidence": lambda: None,
+            "stop_evidence": lambda: None,
             "needs_restore": bool,
             "restore_until_ns": int,
             "is_stop_confirmed": bool,
             "is_used_by_other_group": bool,
-            "is_settling": bool,
             "has_timed_out": bool,
             "next_monitor_ns": int,
             "stop_failures": int,
@@ -324,7 +320,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     AddressProbe: _field_spec(
-        constant="ips deadtime_ns arriving_ips",
+        constant="ips deadtime_ns",
         verbatim="vetoed",
         ages={"peer_host_seen_ns": DEAD_TICKS + 1, "neighbour_seen_ns": LEASE_TICKS + 1},
         custom="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
@@ -336,7 +332,6 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_since_ns": int,
             "foreign_rounds": int,
             "foreign_macs": tuple,
-            "unanswered_ips": tuple,
             "peer_macs": tuple,
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,

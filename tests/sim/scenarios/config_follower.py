@@ -13,17 +13,27 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import list_node_versions, needs_operator
+from hbcore.engine.policy import moves
+from hbcore.engine.policy.reconfiguration import find_proposal_refusal, list_node_versions, list_still_held
 from hbcore.model import config_sync
 from hbcore.model.config import ClusterConfig, ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
-from hbcore.model.events import GroupsSuperseded, ProposalChanged
+from hbcore.model.events import ProposalChanged, VersionDeferred
+from hbcore.model.group_identity import derive_bindings, match_groups
 from hbcore.model.heartbeat import Proposal
+from hbcore.model.omission import derive_omissions
+from hbcore.model.override import Override
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
     from tests.sim.scenarios.edit_invariants import EditChecker
+
+
+def bind_groups(old: ClusterConfig, new: ClusterConfig, stored: Iterable[Override] = ()) -> tuple[Override, ...]:
+    """Return the bindings that a node with the `stored` overrides commits if the files change from `old` to `new`."""
+    predecessors = match_groups(old.groups, new.groups).predecessors
+    return derive_bindings(old.groups, new.groups, predecessors, (*stored, *old.overrides), old.version.number)
 
 
 class SimFiles(Struct, frozen=True):
@@ -43,6 +53,7 @@ class SimVersion(Struct, frozen=True):
     files: SimFiles
     number: int = 1
     ancestors: tuple[ConfigVersion, ...] = ()
+    overrides: tuple[Override, ...] = ()
 
     @property
     def ref(self) -> ConfigVersion:
@@ -54,12 +65,12 @@ class SimVersion(Struct, frozen=True):
 
     @property
     def config(self) -> ClusterConfig:
-        return replace(self.files.config, version=self.ref)
+        return replace(self.files.config, version=self.ref, overrides=self.overrides)
 
     def derive(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
         """Return a child, numbered at least `number`, that also replaces the `merged` versions."""
         child, *ancestors = config_sync.derive_lineage(self.lineage, files.digest, number, merged)
-        return SimVersion(files, child.number, tuple(ancestors))
+        return SimVersion(files, child.number, tuple(ancestors), self.overrides)
 
 
 class SimConfigFollower:
@@ -68,6 +79,7 @@ class SimConfigFollower:
     Attributes:
         history: The stored versions, oldest first.
         files: What the configuration directory contains.
+        prepared: The copy of a version that another server was about to commit.
         peers: The other nodes' followers, by name.
         has_tunnel: False if this node exchanges only heartbeats with its peers.
         reports_divergence: Whether the last poll has found a peer with another history.
@@ -78,6 +90,7 @@ class SimConfigFollower:
         self.history = [SimVersion(files)]
         self.files = files
         self.peers: dict[str, SimConfigFollower] = {}
+        self.prepared: SimVersion | None = None
         self.has_tunnel = True
         self.reports_divergence = False
         self._loaded_files = files
@@ -111,6 +124,19 @@ class SimConfigFollower:
         ends = (self.machine.index, other.machine.index)
         return other is self or (self.has_tunnel and other.has_tunnel and has_path(*ends) and has_path(*ends[::-1]))
 
+    def derive_edit(self, files: SimFiles, number: int = 0, merged: Iterable[ConfigVersion] = ()) -> SimVersion:
+        """Like `SimVersion.derive` for the head, but also give the groups their identities."""
+        bindings = bind_groups(self.head.config, files.config, self.machine.kernel.stored.overrides)
+        return replace(self.head.derive(files, number, merged), overrides=bindings)
+
+    def derive_intermediate(
+        self, omitted: Iterable[str], number: int = 0, merged: Iterable[ConfigVersion] = ()
+    ) -> SimVersion:
+        """Return a child of the head that has the same files, and omits these groups."""
+        version = self.head.derive(self.head.files, number, merged)
+        omissions = derive_omissions(version.ref, omitted, self.machine.kernel.stored.overrides)
+        return replace(version, overrides=(*version.overrides, *omissions))
+
     def commit(self, version: SimVersion, missed: Iterable[SimVersion] = ()) -> bool:
         """Store a version after the `missed` ones, and keep edited files. Return False unless it is a descendant."""
         head = self.head
@@ -122,7 +148,8 @@ class SimConfigFollower:
         if not self.has_edits:
             self.files = version.files
         self.history += [entry for entry in missed if entry.number > head.number]
-        self.history.append(head.derive(version.files, version.number, version.ancestors))
+        stored = head.derive(version.files, version.number, version.ancestors)
+        self.history.append(replace(stored, overrides=version.overrides))
         return True
 
     def reload(self) -> None:
@@ -155,16 +182,12 @@ class SimConfigFollower:
         if running.version == config.version:
             self._restart_due_ns = 0
         elif running.needs_restart(config):
-            if changed := config_sync.list_superseded_groups(running.groups, config.groups):
-                machine.send_event(GroupsSuperseded(config.version.number, changed))
+            machine.send_event(VersionDeferred(config.version, config_sync.is_compatible(running, config)))
             self._checker.on_restart_requested(engine, config)
             self._restart_due_ns = self._restart_due_ns or machine.now + self._rng.duration_ns(0, 8_000)
             if machine.now >= self._restart_due_ns:
                 self.reload()
         else:
-            for skipped in self.history[:-1]:
-                if skipped.number > running.version.number and not running.needs_restart(skipped.config):
-                    engine.load_config(skipped.config, machine.now)
             machine.load_config(config)
 
     def _inspect_files(self, engine: Engine) -> None:
@@ -172,12 +195,13 @@ class SimConfigFollower:
         if machine.config.version != self.head.ref:
             return
         held = tuple(name for name in machine.held_groups if name in self._list_edited_groups())
+        held = list_still_held(engine.state, held, machine.now)
         if held != machine.held_groups and machine.daemon is not None:
             machine.held_groups = held
             machine.daemon.inspect_host()
         proposal = Proposal()
         if self.has_edits:
-            is_harmless = not needs_operator(engine.state, self.files.config, machine.now)
+            is_harmless = not find_proposal_refusal(engine.state, self.files.config, machine.now)
             proposal = Proposal(self.files.digest, is_harmless and self.files == self._loaded_files)
         if proposal != engine.state.config_sync.proposal:
             machine.send_event(ProposalChanged(proposal))
@@ -186,20 +210,30 @@ class SimConfigFollower:
         engine.state.extend_steady_state(self.machine.now)
         local, *peers = list_node_versions(engine.state, self.machine.now)
         self.reports_divergence = any(config_sync.are_siblings(local.version, peer.version) for peer in peers)
-        for step in config_sync.list_steps(local, peers, len(self.machine.config.nodes)):
+        steps = config_sync.list_steps(local, peers, len(self.machine.config.nodes))
+        steps = list(moves.order_steps(engine.state, steps, self.files.config.groups, self.machine.now))
+        for step in steps + config_sync.list_recovery_steps(local, peers, engine.state.config_sync.newest):
             if step.version.number > self.head.number and self._take_step(step):
                 self._checker.count(f"version by {step.action}")
                 return
 
     def _take_step(self, step: SyncStep) -> bool:
+        may_use_copy = step.is_announced and step.version.digest != self.head.ref.digest
+        if may_use_copy and self.prepared and self.prepared.ref == step.version and self.commit(self.prepared):
+            return True
+        if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != self.head.ref.digest:
+            return False
         if step.action is SyncAction.FETCH:
             peer = self.peers[step.node]
-            if not self.can_reach(peer) or not self.is_valid(peer.head.files):
+            if not self.can_reach(peer):
                 return False
             is_committed = self.commit(peer.head, peer.history[:-1])
             self.reports_divergence |= not is_committed
             return is_committed
+        if step.action is SyncAction.OMIT:
+            return self.commit(self.derive_intermediate(step.omitted, step.version.number, step.parents))
         for files in (self.head.files, self.files):
             if files.digest == step.version.digest:
-                return self.commit(self.head.derive(files, step.version.number, step.parents))
+                derive = self.derive_edit if step.is_new_edit else self.head.derive
+                return self.commit(derive(files, step.version.number, step.parents))
         return False

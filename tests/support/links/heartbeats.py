@@ -19,11 +19,11 @@ from hbcore.model.heartbeat import (
     InterfaceInfo,
     NodeMode,
     NodeReport,
-    Override,
     OwnershipState,
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.override import Override
 
 CLUSTER = b"webpair1"
 SHA1 = AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92")
@@ -90,6 +90,7 @@ def largest_heartbeat() -> Heartbeat:
             proposal=Proposal(2**32 - 1, is_ready=True),
             is_handing_over=True,
             fence_delay_ms=2**32 - 1,
+            departures=1,
         ),
         (65535,) * MAX_GROUPS,
     )

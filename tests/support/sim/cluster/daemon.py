@@ -188,6 +188,8 @@ class SimDaemon:
         events = tuple(self.event_queue)
         self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
+        if machine.world.on_effects is not None:
+            machine.world.on_effects(machine.name, effects)
         machine.world.checker.manual_failover.on_step(machine, effects)
         machine.world.checker.on_step(machine, self.engine, effects)
         machine.world.checker.start_order.on_step(machine, self.engine, effects)
@@ -209,14 +211,7 @@ class SimDaemon:
         self._health_checks.update(self.engine)
         if self._inspected_groups != self.engine.definitions:
             self._inspected_groups = self.engine.definitions
-            self._ungate_exclusive_groups()
             self.inspect_host()
-
-    def _ungate_exclusive_groups(self) -> None:
-        """Stop guarding the serving groups that have become exclusive, as pulse does when it gets their bindings."""
-        if (pulse := self.machine.pulse) is not None:
-            exclusive = {group.name for group in self.engine.definitions if group.exclusive}
-            self.machine.kernel.gated_groups -= exclusive & pulse.core.leases.list_serving_groups()
 
     def _poll_wall_clock(self) -> None:
         """Report the wall clock, as hbcored does periodically, if that makes an override expire."""

@@ -609,11 +609,11 @@ def test_added_resource_starts_in_order_once_the_standbys_have_probed_it(config:
     c.second.kernel.services.add(DISK)
     assert c.first.hot_restart(config) == ""
     c.run(2)
-    assert c.operations == []
+    assert c.operations == ["node1 stop db"]
     for machine in c.first.peers:
         assert machine.hot_restart(config) == ""
     c.run(3)
-    assert c.operations == ["node2 stop disk", "node1 stop db", "node1 start disk", "node1 start db"]
+    assert c.operations == ["node2 stop disk", "node1 start disk", "node1 start db"]
 
 
 def test_order_is_restored_at_the_end_of_maintenance(config: ClusterConfig) -> None:
@@ -799,3 +799,19 @@ def test_service_of_the_node_or_of_another_group_is_no_stray_copy(config: Cluste
     c.second.kill_daemon()
     c.run(3)
     assert c.operations == ["node2 stop db"]
+
+
+def test_service_is_a_stray_copy_once_its_other_group_is_removed(config: ClusterConfig) -> None:
+    web = Resource("web", "script", "web", policy=POLICY)
+    config = with_resources(config, *config.groups[0].resources, web)
+    other = replace(config.groups[0], name="other", prefer=("node2", "node1"), resources=(web,), exclusive=False)
+    c = Cluster(replace(config, groups=(*config.groups, other)))
+    c.world.shared_services = {"web": (GROUP, "web")}
+    c.boot()
+    for machine in c.world.machines:
+        assert machine.load_config(config)
+    c.run(5)
+    assert not c.second.kernel.services
+    c.second.kernel.services.add((GROUP, "web"))
+    c.run(65)
+    assert c.operations == ["node2 stop web"]
