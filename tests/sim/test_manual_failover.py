@@ -307,3 +307,14 @@ def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage(
     sim.node(1).boot()
     sim.run(5)
     assert sim.owners(WEB) == ["node2"]
+
+
+def test_delay_expires_if_the_owner_is_heard_but_cannot_receive_an_override() -> None:
+    sim = start_on_node2("three", WEB, 4 * SECOND)
+    network = sim.world.network
+    network.interface_faults |= {(sim.node(2).index, device): "no-rx" for device in network.link_interfaces}
+    assert sim.node(1).run_command("standby", "node3") == ""
+    sim.run(4)
+    assert sim.owners() == []
+    sim.run(10)
+    assert sim.owners() == ["node1"]

@@ -263,7 +263,8 @@ def _is_takeover_delayed(state: EngineState, group: Group, owner: str, now_ns: i
     if report is not None and report.ownership is OwnershipState.HOLDS:
         return False
     is_acquiring = report is None or report.ownership is OwnershipState.CLAIMS or report.state is GroupRunState.UNKNOWN
-    if is_acquiring or peer.report.overrides_digest != state.overrides.digest():
+    can_catch_up = peer.state(now_ns) is PeerState.TWO_WAY
+    if is_acquiring or (can_catch_up and peer.report.overrides_digest != state.overrides.digest()):
         return group.takeover_delayed  # a planned move does not begin a wait, and a reboot does not end one
     return True
 
