@@ -132,7 +132,7 @@ MESSAGES: dict[str, str] = {
     "asked-group-unpin": "removal of the pin requested for {about}",
     "asked-undo": "undo of a command requested",
     "asked-cleanup": "failures of {about} cleared",
-    "asked-fence": "{about} confirmed off by operator",
+    "asked-fence": "{about} confirmed off",
     "asked-power-off": "fencing requested for {about}",
     # -- Causes, shown in parentheses in an event ----------------------------------------------------------------------
     "cause-omitted": "configuration change",
