@@ -10,7 +10,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.model.commands import CommandVerb
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -18,6 +18,7 @@ from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import DEVICE
 from tests.support.sim.fault_spec import FaultSpec
+from tests.support.sim.invariants.history import is_responsive
 from tests.support.sim.majority_scenario import inject_if_applicable
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import feature_name
@@ -40,6 +41,7 @@ MISBEHAVIORS = {
 }
 RESOURCE_FAULT_COUNTER = "faults of resources"
 MAX_DURATION_MS = 20_000  # of a fault that ends by itself
+UNTIL_REPAIR_NS = 3600 * SECOND
 CRASH_EFFECTS = ("persist-state", "write-record", "run-operation", "publish-report")
 
 
@@ -49,35 +51,65 @@ def perform(action: Action, machine: SimMachine, rng: RandomStream) -> None:
     machine.world.log_event(machine.name, "sim-action", "info", ("action", name))
     if action in RESOURCE_FAULTS:
         machine.world.checker.count(RESOURCE_FAULT_COUNTER)
+    if is_responsive(machine):
+        _preview(machine, rng)
     action(machine, rng)
 
 
 def draw_target(world: SimWorld, rng: RandomStream) -> SimMachine:
-    """Draw a machine, with a preference for those that run something."""
-    return rng.weighted_choice([(machine, 2.0 if machine.kernel.services else 1.0) for machine in world.machines])
+    """Draw a machine, with a preference for those that run something, and above all for those in a transition."""
+    return rng.weighted_choice([(machine, _weigh_target(machine)) for machine in world.machines])
+
+
+def _weigh_target(machine: SimMachine) -> float:
+    if not machine.powered:
+        return 0.3
+    if machine.world.checker.history.nodes[machine].is_in_transition:
+        return 3.0
+    return 2.0 if machine.kernel.services else 1.0
 
 
 def wait(world: SimWorld, rng: RandomStream) -> None:
-    """Let a random time pass. It often ends just after a logged event, when the cluster is in a transition."""
-    if rng.chance(0.5):
-        world.run(rng.uniform(0, rng.choice((0.3, 3, 10))))
+    """Let a random time pass. It mostly ends just after a logged event, or within a start or a stop."""
+    if rng.chance(0.3):
+        world.run(rng.uniform(0, rng.choice((0, 0.3, 3, 8))))
         return
-    entries = len(world.log) + rng.choice((1, 1, 2, 3, 5))
-    end_ns = world.now + rng.duration_ns(3_000, 9_000)
-    while len(world.log) < entries and world.advance(end_ns):
-        pass
+    history = world.checker.history
+    for _ in range(rng.choice((1, 1, 2, 3, 5, 8))):
+        progress = (len(world.log), history.transitions)
+        end_ns = world.now + (1 if _is_calm(world) else 6) * SECOND
+        while (len(world.log), history.transitions) == progress:
+            if not world.advance(end_ns):
+                return
     world.run(rng.uniform(0, rng.choice((0.003, 0.3))))
+
+
+def _is_calm(world: SimWorld) -> bool:
+    """True if all nodes are in contact and no operation is under way, so that no timeout is about to expire."""
+    nodes = world.checker.history.nodes.values()
+    has_path = world.network.has_heartbeat_path
+    return not any(node.operations for node in nodes) and all(
+        is_responsive(machine) and not machine.failing_checks and has_path(machine.index, peer.index)
+        for machine in world.machines
+        for peer in machine.peers
+    )
 
 
 # -- Faults of hosts and networks --------------------------------------------------------------------------------------
 
 
-def _draw_duration_ns(rng: RandomStream) -> int:
+def _draw_duration_ns(world: SimWorld, rng: RandomStream) -> int:
+    if world.swarm.enables("unrepaired-faults", 0.5) and rng.chance(0.4):
+        return UNTIL_REPAIR_NS
     return rng.duration_ns(100, rng.choice((2_000, 8_000, MAX_DURATION_MS)))
 
 
+def _repair_later(world: SimWorld, rng: RandomStream, repair: Callable[[], None]) -> None:
+    world.schedule_repair(_draw_duration_ns(world, rng), repair)
+
+
 def _inject(machine: SimMachine, rng: RandomStream, kind: str, detail: str = "", amount: int = 0) -> None:
-    fault = FaultSpec(0, kind, machine.index, DEVICE, _draw_duration_ns(rng), amount, detail)
+    fault = FaultSpec(0, kind, machine.index, DEVICE, _draw_duration_ns(machine.world, rng), amount, detail)
     inject_if_applicable(machine.world, fault)
 
 
@@ -107,7 +139,13 @@ def _cut_heartbeats(machine: SimMachine, rng: RandomStream) -> None:
 def _drop_output(machine: SimMachine, rng: RandomStream) -> None:
     dropped = machine.world.network.output_dropped
     dropped.add(machine.index)
-    machine.world.schedule(_draw_duration_ns(rng), partial(dropped.discard, machine.index))
+    _repair_later(machine.world, rng, partial(dropped.discard, machine.index))
+
+
+def _drop_pings(machine: SimMachine, rng: RandomStream) -> None:
+    dropped = machine.world.network.icmp_dropped
+    dropped.add(machine.index)
+    _repair_later(machine.world, rng, partial(dropped.discard, machine.index))
 
 
 def _crash_point(machine: SimMachine, rng: RandomStream) -> None:
@@ -118,7 +156,7 @@ def _crash_point(machine: SimMachine, rng: RandomStream) -> None:
 def _failing_fence_devices(machine: SimMachine, rng: RandomStream) -> None:
     world = machine.world
     world.fence_devices_fail = True
-    world.schedule(rng.duration_ns(8_000, MAX_DURATION_MS), partial(setattr, world, "fence_devices_fail", False))
+    world.schedule_repair(rng.duration_ns(8_000, MAX_DURATION_MS), partial(setattr, world, "fence_devices_fail", False))
 
 
 HOST_FAULTS: dict[Action, float] = {
@@ -139,6 +177,9 @@ HOST_FAULTS: dict[Action, float] = {
     from_catalog("switch"): 1.5,
     from_catalog("firewall"): 1.0,
     _drop_output: 1.0,
+    _drop_pings: 0.5,
+    from_catalog("foreign"): 0.4,
+    from_catalog("renew-pause", amounts=(60, 4_000)): 0.3,
     from_catalog("ping", "", "one"): 1.0,
     _failing_fence_devices: 0.7,
 }
@@ -188,7 +229,12 @@ def failing_check(machine: SimMachine, rng: RandomStream) -> None:
     if checks:
         name = rng.choice(checks).name
         machine.failing_checks.add(name)
-        machine.world.schedule(rng.duration_ns(1_000, 15_000), partial(machine.failing_checks.discard, name))
+        _repair_later(machine.world, rng, partial(machine.failing_checks.discard, name))
+
+
+def crashed_checker(machine: SimMachine, rng: RandomStream) -> None:
+    machine.checker_down = True
+    _repair_later(machine.world, rng, partial(setattr, machine, "checker_down", False))
 
 
 RESOURCE_FAULTS: dict[Action, float] = {
@@ -220,7 +266,7 @@ def _standby(machine: SimMachine, rng: RandomStream) -> None:
     console.run_command(CommandVerb.ONLINE if is_standby else CommandVerb.STANDBY, machine.name)
 
 
-def _move(machine: SimMachine, rng: RandomStream) -> None:
+def move(machine: SimMachine, rng: RandomStream) -> None:
     console = _draw_console(machine, rng)
     for group in _draw_groups(console, rng):
         if rng.chance(0.2):
@@ -232,7 +278,7 @@ def _move(machine: SimMachine, rng: RandomStream) -> None:
 
 
 def _takeover(machine: SimMachine, rng: RandomStream) -> None:
-    rng.choice(machine.peers).run_command(CommandVerb.TAKEOVER, scope=rng.choice(("all", "all", "local", "foreign")))
+    rng.choice(machine.peers).run_command(CommandVerb.TAKEOVER, scope=rng.choice(("all", "all", "local", "foreign", "failback")))
 
 
 def _stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
@@ -242,7 +288,7 @@ def _stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
         console.run_command(CommandVerb.STOP if is_enabled else CommandVerb.START, group=group)
 
 
-def _restart(machine: SimMachine, rng: RandomStream) -> None:
+def restart(machine: SimMachine, rng: RandomStream) -> None:
     console = _draw_console(machine, rng)
     group = rng.choice(console.config.groups)
     console.run_command(
@@ -267,7 +313,7 @@ def _maintenance(machine: SimMachine, rng: RandomStream) -> None:
         _draw_console(machine, rng).run_command(CommandVerb.MAINTENANCE_OFF, node, group)
 
     console.run_command(CommandVerb.MAINTENANCE_ON, node, group)
-    machine.world.schedule(_draw_duration_ns(rng), end)
+    _repair_later(machine.world, rng, end)
 
 
 def _reload(machine: SimMachine, rng: RandomStream) -> None:
@@ -299,12 +345,20 @@ def _confirm_off(machine: SimMachine, rng: RandomStream) -> None:
             console.run_command(CommandVerb.FENCE, peer.name)
 
 
+def _preview(machine: SimMachine, rng: RandomStream) -> None:
+    """Plan any command without running it, which must not raise an exception in any state."""
+    if machine.engine is not None:
+        node = rng.choice(machine.config.nodes)
+        group = rng.choice(machine.config.groups).name
+        machine.engine.plan(machine.now, Command(rng.choice(list(CommandVerb)), node, group))
+
+
 OPERATIONS: dict[Action, float] = {
     _standby: 3.0,
-    _move: 3.0,
+    move: 3.0,
     _takeover: 1.0,
     _stop_or_start: 3.0,
-    _restart: 2.0,
+    restart: 2.0,
     _cleanup: 1.0,
     _maintenance: 4.0,
     _reload: 3.0,

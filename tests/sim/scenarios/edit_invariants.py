@@ -6,6 +6,7 @@ C1  No node drops a change that it has committed, unless an operator has given i
 C2  A node that has booted with a manual edit of an exclusive group does not start the old definition, unless
     another node has run all of it since, under the same version (rule 10).
 C3  A node does not start a group whose resources are changed by a version that awaits a hot restart (rule 4).
+C4  No command changes resources while a server runs one that an earlier version has removed (0047, "Changes").
 """
 
 from __future__ import annotations
@@ -45,6 +46,13 @@ class EditChecker(MajorityChecker):
         self.world.log_event(machine.name, "config-synced", "info", ("version", describe_version(new)))
         if lost := old.files.changes - new.files.changes - self._given_up:
             self._record_violation("C1", "", f"{machine.name} dropped the changes {sorted(lost)}")
+
+    def on_structural_command(self, parent: ClusterConfig) -> None:
+        defined = {resource.name for group in parent.groups for resource in group.resources}
+        services = set(self.world.shared_services.values())
+        for machine in self.world.machines:
+            if obsolete := sorted({name for _, name in machine.kernel.services & services} - defined):
+                self._record_violation("C4", "", f"a change was admitted while {machine.name} runs {obsolete}")
 
     def on_files_read(self, node: SimConfigFollower) -> None:
         self._read_at_boot.pop(node.machine.name, None)

@@ -27,7 +27,7 @@ from hbcore.model.config import MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups
 from hbcore.model.timing import PROFILES
-from tests.sim.scenarios import actions, recovery
+from tests.sim.scenarios import actions, recovery, routine
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
 from tests.sim.scenarios.edits import (
@@ -42,7 +42,7 @@ from tests.sim.scenarios.edits import (
 from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_short_waits
 from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
@@ -66,6 +66,7 @@ FAULTS = (
 SETTLE_TIMEOUT_S = 40
 REJOIN_S = 15
 EDIT_ATTEMPTS = 6
+INSIST_S = 3
 RETRY_NS = 100 * MS
 PATIENCE_NS = 15 * SECOND  # for how long the next step of a move is repeated
 SHUTDOWN_WAIT_S = 3
@@ -88,7 +89,8 @@ class EditScenario:
             groups.append(build_group(servers[::-1], ADDRESSES[1], SERVICES["web"][0], exclusive=rng.chance(0.5)))
         groups = _vary_groups(groups, swarm)
         groups[0] = replace(groups[0], title="main")  # only a named group keeps its identity with a new address
-        files = SimFiles(replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3)))
+        config = replace(base, groups=tuple(groups), timing=TIMING, auto_failback=rng.chance(0.3))
+        files = SimFiles(with_short_waits(config) if swarm.enables("short-waits", 0.9) else config)
         self.checker = EditChecker()
         all_groups = tuple(build_group(servers, address) for address in ADDRESSES)
         self.world = world = SimWorld(replace(files.config, groups=all_groups), self.checker, seed=seed, swarm=swarm)
@@ -136,6 +138,38 @@ class EditScenario:
             self.apply_locally(node)
         elif rng.chance(0.6):
             self.world.schedule(rng.duration_ns(0, 500), partial(self._apply_edited_files, node))
+
+    def edit_healthy_cluster(self) -> None:
+        """Make an edit by command, which must not interrupt the groups that it does not concern."""
+        world = self.world
+        recovery.await_service(world)
+        console = self.rng.choice(self.servers)
+        files = self._draw_files(console)
+        unchanged = (group for group in console.head.config.groups if group in files.config.groups)
+        with routine.expect_no_stops(world, tuple(group for group in unchanged if not group.related_groups)):
+            self.apply(console, files)
+
+    def edit_in_a_hurry(self) -> None:
+        """Make a few edits, actions and faults in any order, each during the consequences of the previous one."""
+        swarm = self.world.swarm
+        steps = [self.edit, self._insist_on_edit]
+        steps += swarm.sample("disturbances", (self.inject_fault, self.perform_action), most=2)
+        for _ in range(self.rng.choice(range(5, 12))):
+            step = self.rng.choice(steps)
+            step()
+            if step != self.perform_action:  # that includes a wait
+                actions.wait(self.world, self.rng)
+            if self.rng.chance(0.15):
+                recovery.await_service(self.world)
+            if self.rng.chance(0.2):
+                recovery.repair(self.world)
+
+    def _insist_on_edit(self) -> None:
+        """Repeat a command for a few seconds, so that it takes effect at the first moment at which it is admitted."""
+        console = self.rng.choice([server for server in self.servers if server.machine.engine] or self.servers)
+        head = console.head
+        files = self._draw_files(console)
+        recovery.run_until(self.world, lambda: console.head != head or self._run_commands(console, files), INSIST_S)
 
     def _edit_by_command(self) -> None:
         """Make an edit by command. After a refusal, repair the faults and try again, so that the run tests an edit."""
@@ -257,6 +291,8 @@ class EditScenario:
         if not _passes(forecast_change, node.machine, proposed):
             return False
         self.checker.count("version by --force" if force else "version by command")
+        if not force and is_structural(old, new):
+            self.checker.on_structural_command(node.head.config)
         concerned = set(list_concerned_groups(old, new))
         for head, groups in itertools.product(diverged, (old, new)):
             concerned.update(list_concerned_groups(head.config.groups, groups))
@@ -526,30 +562,11 @@ def _find_newest_number(node: SimConfigFollower) -> int:
     return max(numbers)
 
 
-def run_seed(
-    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0, swarm: Swarm = FULL_MIX
-) -> MajorityRunResult:
-    """Boot a cluster, make up to five edits with a fault shortly before or after each, and wait for convergence."""
-    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75), size=size, swarm=swarm)
+def _edit_around_faults(scenario: EditScenario, rng: RandomStream) -> None:
+    """Make up to five edits, with a fault shortly before or after each."""
     world = scenario.world
-    checker = scenario.checker
-    rng = RandomStream(seed, "course")
-    if on_start is not None:
-        on_start(world)
-    scenario.repair()
-    world.run(4 if world.config.uses_majority else 2)
-    stop_rng = RandomStream(seed, "stops")
-    if stop_rng.chance(0.2):
-        scenario.fail_stops(world.machines[0], stop_rng.duration_ns(3000, 15000))
-    has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.55)
-    if has_different_software(swarm):
-        scenario.remove_unused_agents()
-    for _ in range(rng.choice((1, 2, 2, 3)) + 2 * swarm.enables("many-edits", 0.5)):
-        if has_actions:
-            scenario.perform_action()
+    for _ in range(rng.choice((1, 2, 2, 3)) + 2 * world.swarm.enables("many-edits", 0.5)):
         first, second = scenario.edit, scenario.inject_fault
-        if has_actions and swarm.enables("only-actions", 0.5):
-            second = scenario.perform_action
         if rng.chance(0.35):
             first, second = second, first
         first()
@@ -558,6 +575,34 @@ def run_seed(
         world.run(rng.uniform(0, rng.choice((0.5, 3, 14))))
         if rng.chance(0.4):
             scenario.repair()
+
+
+def run_seed(
+    seed: int, on_start: Callable[[SimWorld], None] | None = None, *, size: int = 0, swarm: Swarm = FULL_MIX
+) -> MajorityRunResult:
+    """Boot a cluster, edit it under faults, and wait for convergence."""
+    scenario = EditScenario(seed, has_fencing=RandomStream(seed, "fencing").chance(0.75), size=size, swarm=swarm)
+    world = scenario.world
+    checker = scenario.checker
+    rng = RandomStream(seed, "course")
+    if on_start is not None:
+        on_start(world)
+    scenario.repair()
+    world.run(4 if world.config.uses_majority else 2)
+    if swarm.enables("routine", 0.15):
+        scenario.edit_healthy_cluster()
+    stop_rng = RandomStream(seed, "stops")
+    if stop_rng.chance(0.2):
+        scenario.fail_stops(world.machines[0], stop_rng.duration_ns(3000, 15000))
+    has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.7)
+    if has_different_software(swarm):
+        scenario.remove_unused_agents()
+    if has_actions:
+        scenario.edit_in_a_hurry()
+    else:
+        _edit_around_faults(scenario, rng)
+    if swarm.enables("patient-operator", 0.9):
+        recovery.await_service(world)
     if has_actions:
         recovery.repair(world)
     elif has_different_software(swarm) and world.config.fencing:

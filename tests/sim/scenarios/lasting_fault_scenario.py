@@ -1,10 +1,12 @@
 """Random runs in which a cluster is operated under faults, and then must serve despite a fault that nobody repairs.
 
-The clusters have two to five nodes, a few of the `shapes`, and a fixed configuration. A run has one or both phases:
+The clusters have two to five nodes, a few of the `shapes`, and a fixed configuration. A run has a few episodes, after
+each of which everything is repaired, and each group must run on exactly one node:
 
-1. A few kinds of `actions` are repeated. Then everything is repaired, and each group must run on exactly one node.
-2. One server has a lasting fault, and the others must serve in its place. Up to three short faults hit the nodes at
-   about the same time. This finds a failover that never happens, which a repair would hide.
+- The healthy cluster gets steps of `routine` administration.
+- A few kinds of `actions` are repeated. Before the repair, the cluster must serve what it still can.
+- One server has a lasting fault, and the others must serve in its place. Up to three short faults hit the nodes at
+  about the same time. This finds a failover that never happens, which a repair would hide.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
-from tests.sim.scenarios import actions, recovery, shapes
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef
+from tests.sim.scenarios import actions, recovery, routine, shapes
+from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import NetworkNoise, SimWorld
@@ -24,17 +27,19 @@ from tests.support.sim.configs import (
     build_cluster,
     with_fence_devices,
     with_ping_node,
+    with_short_waits,
     with_watchdog,
 )
+from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.invariants.majority import MajorityChecker
-from tests.support.sim.majority_scenario import MajorityRunResult
+from tests.support.sim.majority_scenario import MajorityRunResult, inject_if_applicable
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm, feature_name
 
 TOPOLOGIES = {(2, 0): 10.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
 SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall")
-BOOT_S = 5
+BOOT_LIMIT_S = 20
 FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
 
 
@@ -42,7 +47,7 @@ def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
     """Draw a cluster without protection gaps: a pair always has fence devices and a ping node."""
     nodes, witnesses = rng.weighted_choice(list(TOPOLOGIES.items()))
     config = replace(build_cluster(nodes, 0, witnesses), auto_failback=swarm.enables("failback", 0.4))
-    if not swarm.enables("fast-heartbeats", 0.04):
+    if not swarm.enables("fast-heartbeats", 0.02):
         config = replace(config, timing=SLOW_TIMING)
     if nodes == 2 or swarm.enables("ping-node", 0.6):
         config = with_ping_node(config)
@@ -50,6 +55,8 @@ def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
         config = with_fence_devices(config)
     if swarm.enables("watchdog", 0.1 if config.fencing else 0.7):
         config = with_watchdog(config)
+    if swarm.enables("short-waits", 0.9):
+        config = with_short_waits(config)
     config = shapes.add_group(config, rng, exclusive=rng.chance(0.7))
     for shape in swarm.select("shapes", shapes.SHAPES, least=0):
         config = shape(config, rng)
@@ -62,6 +69,7 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
     offset_ns = tuple(rng.duration_ns(0, 2_000) for _ in config.nodes)
     world = SimWorld(config, MajorityChecker(), seed=seed, offset_ns=offset_ns, swarm=swarm)
     world.checker.enable_strict_checks()
+    world.network.has_neighbors = swarm.enables("neighbors", 0.3)
     if swarm.enables("noise", 0.15):
         world.noises[0] = NetworkNoise(loss=0.01, duplication=0.03, jitter_ms=5)
     for machine in world.machines:
@@ -73,15 +81,24 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
     return world
 
 
-def _operate(world: SimWorld, rng: RandomStream) -> None:
+def _operate(world: SimWorld, rng: RandomStream, episode: int) -> None:
     swarm = world.swarm
-    enabled = list(swarm.select("operations", actions.OPERATIONS, least=0))
-    enabled += swarm.select("faults", actions.HOST_FAULTS | actions.RESOURCE_FAULTS)
-    if any(group.checks or any(one.check for one in group.resources) for group in world.config.groups):
+    enabled = list(swarm.select(f"operations {episode}", actions.OPERATIONS, most=2))
+    enabled += swarm.select(f"host faults {episode}", actions.HOST_FAULTS, most=2, least=0)
+    enabled += swarm.select(f"resource faults {episode}", actions.RESOURCE_FAULTS, most=2, least=0)
+    if any(group.all_checks for group in world.config.groups):
         enabled.append(actions.failing_check)
-    for _ in range(rng.choice(range(3, 12))):
-        actions.perform(rng.choice(enabled), actions.draw_target(world, rng), rng)
+        if swarm.enables("crashed-checker", 0.2):
+            enabled.append(actions.crashed_checker)
+    for _ in range(rng.choice(range(4, 13))):
+        action = rng.choice(enabled)
+        is_common_cause = action not in actions.OPERATIONS and rng.chance(0.12)
+        for machine in world.machines if is_common_cause else [actions.draw_target(world, rng)]:
+            actions.perform(action, machine, rng)
         actions.wait(world, rng)
+        if rng.chance(0.1):
+            recovery.await_service(world)
+    recovery.await_service(world)
 
 
 def _require_recovery(world: SimWorld) -> None:
@@ -119,6 +136,24 @@ def _dead_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
 def _unplugged_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     network = machine.world.network
     network.interface_faults |= {(machine.index, device): "silent" for device in network.link_interfaces}
+    return machine.config.groups
+
+
+def _lost_carrier(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    for device in machine.world.network.link_interfaces:
+        faults.inject(machine.world, FaultSpec(0, "interface", machine.index, device, detail="down"))
+    return machine.config.groups
+
+
+def _dead_hbcored(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    machine.can_boot = False
+    rng.choice((machine.freeze, machine.kill_hbcored))()
+    return machine.config.groups
+
+
+def _dropped_input(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    network = machine.world.network
+    network.interface_faults |= {(machine.index, device): "no-rx" for device in network.link_interfaces}
     return machine.config.groups
 
 
@@ -168,10 +203,11 @@ def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[Gr
 def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     world = victim.world
     config = world.config
-    weights = {_dead_server: 3.0, _unplugged_server: 1.5, _dropped_output: 2.0, _broken_service: 2.0}
+    weights = {_dead_server: 3.0, _dead_hbcored: 1.0, _broken_service: 2.0}
+    weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
     if any(group.exclusive for group in config.groups) and (config.fencing or config.watchdog):
         weights |= {_missing_agent: 1.5, _unstoppable_database: 2.0}
-    (inject,) = world.swarm.select("lasting fault", weights, most=1)
+    inject = rng.weighted_choice(list(weights.items()))
     world.checker.count(f"fault {feature_name(inject)}")
     if inject in (_broken_service, _missing_agent, _unstoppable_database):
         world.checker.count(actions.RESOURCE_FAULT_COUNTER)
@@ -186,7 +222,9 @@ def _needs_confirmation(victim: SimMachine) -> bool:
     fence it (safety.md 11).
     """
     config = victim.config
-    is_heard = victim.can_boot and victim.world.network.has_heartbeat_path(victim.index, victim.peers[0].index)
+    has_path = victim.world.network.has_heartbeat_path
+    other = victim.peers[0].index
+    is_heard = victim.can_boot and has_path(victim.index, other) and has_path(other, victim.index)
     if is_heard or not (config.fences_all_groups or any(group.exclusive for group in config.groups)):
         return False
     if not config.fencing and not config.watchdog:
@@ -218,30 +256,45 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
     recovery.require_stable(world, is_served, FAILOVER_LIMIT_S)
 
 
+def _fail_for_good(world: SimWorld, rng: RandomStream) -> None:
+    if rng.chance(0.3):  # the fault then hits a transition
+        actions.perform(rng.choice((actions.move, actions.restart)), actions.draw_target(world, rng), rng)
+        actions.wait(world, rng)
+    victim = actions.draw_target(world, rng)
+    displaced = _inject_lasting_fault(victim, rng)
+    for _ in range(rng.choice(range(4))):
+        actions.wait(world, rng)
+        kind = rng.choice(world.swarm.sample("short faults", SHORT_FAULTS, 2))
+        target = rng.choice([victim, *world.machines] if victim.can_boot else victim.peers)
+        duration_ns = rng.duration_ns(100, rng.choice((2_000, 10_000)))
+        inject_if_applicable(world, FaultSpec(0, kind, target.index, duration_ns=duration_ns))
+    require_failover(victim, displaced)
+    victim.can_boot = True
+
+
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm) -> MajorityRunResult:
-    """Draw a cluster from the seed, and run one or both phases."""
+    """Draw a cluster from the seed, and run its episodes."""
     world = _build_world(seed, swarm)
     rng = RandomStream(seed, "course")
     if on_start is not None:
         on_start(world)
     for machine in world.machines:
         machine.boot()
-    world.run(rng.uniform(0, 2) if rng.chance(0.2) else BOOT_S)
-    is_new = swarm.enables("new-cluster", 0.15)
-    last_fault_end_ns = world.now
-    if not is_new:
-        _operate(world, rng)
-        last_fault_end_ns = world.now + actions.MAX_DURATION_MS * MS
+    if swarm.enables("routine", 0.25):
         _require_recovery(world)
-    if (is_new or rng.chance(0.25)) and not world.checker.violations:
-        world.run_until(max(world.now, last_fault_end_ns))  # that would also end a lasting fault of its kind
-        victim = actions.draw_target(world, rng)
-        displaced = _inject_lasting_fault(victim, rng)
-        for _ in range(rng.choice(range(4))):
-            actions.wait(world, rng)
-            kind = rng.choice(swarm.sample("short faults", SHORT_FAULTS, 2))
-            actions.perform(actions.from_catalog(kind), rng.choice([victim, *world.machines]), rng)
-        require_failover(victim, displaced)
-        victim.can_boot = True
+        for _ in range(3):
+            routine.perform_step(world, rng)
+            _require_recovery(world)
+    elif rng.chance(0.2):
+        actions.wait(world, rng)
+    else:
+        recovery.run_until(world, lambda: recovery.is_all_served(world), BOOT_LIMIT_S)
+    for episode in range(1, rng.choice((2, 3))):
+        if world.checker.violations:
+            break
+        if rng.chance(0.3):
+            _fail_for_good(world, rng)
+        else:
+            _operate(world, rng, episode)
         _require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

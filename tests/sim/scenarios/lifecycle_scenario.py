@@ -50,7 +50,7 @@ from tests.support.sim import majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, SLOW_TIMING, build_cluster, with_fence_devices, with_hooks, with_ping_node
+from tests.support.sim.configs import DEVICE, SLOW_TIMING, build_cluster, with_fence_devices, with_hooks, with_ping_node, with_short_waits
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
@@ -140,6 +140,8 @@ class LifecycleScenario:
         )
         if swarm.enables("slow-heartbeats", 0.9):
             self._base = replace(self._base, timing=SLOW_TIMING)
+        if swarm.enables("short-waits", 0.9):
+            self._base = with_short_waits(self._base)
         check_rng = RandomStream(seed, "health checks")
         self.checks = (GROUP_CHECK,) if check_rng.chance(0.5) and not swarm.enables("no-checks", 0.6) else ()
         self._all_fail = AllFail.STOP if self.checks and check_rng.chance(0.4) else AllFail.KEEP

@@ -14,14 +14,43 @@ from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER
 from tests.support.sim import faults
 from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.liveness import is_serving
 
 RECOVERY_LIMIT_S = 75
 STABLE_S = 3
+POLL_S = 0.25
+CONTACT_S = 2.5  # until `WorldHistory` counts nodes as being in contact
+OUTAGE_LIMIT_S = 150
+
+
+def run_until(world: SimWorld, condition: Callable[[], object], limit_s: float) -> bool:
+    """Run until the condition holds or an invariant is violated. Return False after `limit_s`."""
+    for _ in range(int(limit_s / POLL_S)):
+        if condition() or world.checker.violations:
+            return True
+        world.run(POLL_S)
+    return False
+
+
+def is_all_served(world: SimWorld) -> bool:
+    newest = max((machine.config for machine in world.machines), key=lambda config: config.version.number)
+    return all(any(is_serving(machine, group) for machine in world.machines) for group in newest.groups)
+
+
+def await_service(world: SimWorld) -> None:
+    """Leave the cluster alone while it could serve a group that is down.
+
+    L1 needs about a minute to convict, and a repair or a command in that time would free a cluster that is stuck.
+    """
+    assert world.checker.strict is not None
+    liveness = world.checker.strict.liveness
+    run_until(world, lambda: is_all_served(world), CONTACT_S)
+    run_until(world, lambda: not liveness.is_waiting, OUTAGE_LIMIT_S)
 
 
 def repair(world: SimWorld) -> None:
     """End all faults."""
-    world.fence_devices_fail = False
+    world.run_repairs()
     for machine in world.machines:
         machine.failing_checks.clear()
         faults.repair_agents(machine)

@@ -131,6 +131,18 @@ def _move_on_failure(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     return _change_services(config, rng.choice(config.groups), policy=policy)
 
 
+def _notifier(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
+    group = rng.choice(config.groups)
+    resources = list(group.resources)
+    resources.insert(rng.choice((1, len(resources))), Resource("MailTo", "script", "MailTo", policy=POLICY))
+    return _change_group(config, group, resources=tuple(resources))
+
+
+def _delayed_fence_device(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
+    delayed = (replace(device, options=(("delay", "2"),)) for device in config.fencing[:1])
+    return replace(config, fencing=(*delayed, *config.fencing[1:]))
+
+
 def _hooks(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     return with_hooks(config)
 
@@ -153,7 +165,7 @@ SHAPES: dict[Shape, float] = {
     _ordered_group: 1.0,
     _dependent_groups: 4.0,
     _rival_group: 1.5,
-    _many_groups: 0.2,
+    _many_groups: 0.15,
     _no_address: 1.0,
     _second_address: 1.0,
     _delayed_failover: 1.0,
@@ -162,6 +174,8 @@ SHAPES: dict[Shape, float] = {
     _group_check: 1.5,
     _resource_check: 1.0,
     _move_on_failure: 1.0,
+    _notifier: 0.7,
+    _delayed_fence_device: 0.5,
     _hooks: 1.5,
     _second_link: 1.0,
     _untrusted_arp: 1.0,

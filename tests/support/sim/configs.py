@@ -76,6 +76,13 @@ def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
+def with_short_waits(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration with timers that suit the simulated fence devices, which need less than a second."""
+    timing = replace(config.timing, initdead_ns=6 * SECOND, fence_delay_ns=4 * SECOND)
+    devices = tuple(replace(device, timeout_ns=3 * SECOND) for device in config.fencing)
+    return replace(config, timing=timing, fencing=devices)
+
+
 def with_constraint(config: ClusterConfig, *kinds: str) -> ClusterConfig:
     """Return the configuration with constraints from each group to the previous one. `kinds` are among `RELATIONS`."""
     groups = [

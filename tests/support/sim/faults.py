@@ -49,7 +49,7 @@ def inject(world: SimWorld, fault: FaultSpec) -> None:
     undo = INJECTORS[fault.kind](world, machine, fault)
     world.checker.observe()
     if undo is not None and fault.duration_ns:
-        world.schedule(fault.duration_ns, partial(_revert, world, fault, undo))
+        world.schedule_repair(fault.duration_ns, partial(_revert, world, fault, undo))
 
 
 def _revert(world: SimWorld, fault: FaultSpec, undo: Undo) -> None:

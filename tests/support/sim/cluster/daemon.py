@@ -52,6 +52,7 @@ from hbcore.model.events import (
     WatchdogStatus,
 )
 from hbcore.model.heartbeat import InterfaceInfo
+from tests.support.sim.cluster.batching import EventBatcher
 from tests.support.sim.cluster.drbd import TICK_NS
 from tests.support.sim.cluster.drbd_driver import SimDrbdDriver
 from tests.support.sim.cluster.health_checks import SimHealthChecks
@@ -139,6 +140,7 @@ class SimDaemon:
         self._command_id = self._clock_due_ns = 0
         self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
         self._hooks = HookChecker()
+        self._batcher = EventBatcher() if machine.world.swarm.enables("batched-events", 0.93) else None
         self.drbd = SimDrbdDriver(self)
         core = pulse.core
         self.engine = Engine(
@@ -171,6 +173,16 @@ class SimDaemon:
     def on_timer(self) -> None:
         self.send_events(Tick())
 
+    def postpone_step(self) -> bool:
+        """Return True if the queued events can wait, and set the timer for them."""
+        if self._batcher is None:
+            return False
+        due_ns = min(map(self._batcher.find_due_ns, self.event_queue))
+        if due_ns <= self.machine.now:
+            return False
+        self.due_ns = min(self.due_ns, self.machine.to_world_time(due_ns))
+        return True
+
     def run_command(self, command: Command) -> str:
         """Plan and submit an operator command. Return the refusal code, or "" if it was accepted."""
         plan = self.engine.plan(self.machine.now, command)
@@ -187,6 +199,8 @@ class SimDaemon:
             self._poll_wall_clock()
         events = tuple(self.event_queue)
         self.event_queue.clear()
+        if self._batcher is not None:
+            self._batcher.on_step(events)
         effects = self.engine.step(machine.now, *events)
         if machine.world.on_effects is not None:
             machine.world.on_effects(machine.name, effects)

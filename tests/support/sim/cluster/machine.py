@@ -518,7 +518,7 @@ class SimMachine:
                         pulse.handle_daemon_message(message)
                         if not daemon.pulse_messages and pulse.alive:
                             pulse.on_timer()
-                elif daemon.event_queue and not self.daemon_hung:
+                elif daemon.event_queue and not self.daemon_hung and not daemon.postpone_step():
                     daemon.step()
                 else:
                     break

@@ -111,6 +111,7 @@ class SimWorld:
         # By resource name, the key in `SimKernel.services` of a service that is the same in any group that has it.
         self.shared_services: dict[str, tuple[str, str]] = {}
         self.first_stored: dict[int, StoredState] = {}  # each machine's first write, used as a stale backup
+        self._repairs: list[Callable[[], None]] = []
         self._timers = TimerQueue()
         self._heartbeat_rng = RandomStream(seed, "beats")
         self._frame_rng = RandomStream(seed, "frames")
@@ -137,6 +138,20 @@ class SimWorld:
         timers = self._timers
         timers.count += 1
         heapq.heappush(timers.heap, (self.now + delay_ns, timers.count, callback))
+
+    def schedule_repair(self, delay_ns: int, repair: Callable[[], None]) -> None:
+        """Schedule the end of a fault, which `run_repairs` can bring forward."""
+        self._repairs.append(repair)
+        self.schedule(delay_ns, partial(self._run_repair, repair))
+
+    def run_repairs(self) -> None:
+        for repair in list(self._repairs):
+            self._run_repair(repair)
+
+    def _run_repair(self, repair: Callable[[], None]) -> None:
+        if repair in self._repairs:
+            self._repairs.remove(repair)
+            repair()
 
     def run(self, seconds: float) -> None:
         """Advance the simulation by this many seconds."""

@@ -20,6 +20,7 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
     I   After every step, a group's phase, ownership, lease, resource states and flags agree (see `group_state`).
     A   An address answers on at most one node, in any group or version (see `addresses`).
     P   A group that the operator has stopped does not start (see `commands`).
+    F   No node is fenced that is healthy and in contact, or that was seen to leave cleanly (see `fences`).
     L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
     L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).
 
@@ -157,6 +158,10 @@ class InvariantChecker:
         if len(self.violations) < 100:
             self.violations.append(Violation(self.world.now, invariant, group, text))
         self.world.log_event("", "sim-violation", "error", ("invariant", invariant), ("group", group), ("text", text))
+
+    def fail(self, invariant: str, text: str) -> None:
+        """Record a violation that a scenario has found."""
+        self._record_violation(invariant, "", text)
 
     def record_hook_violations(self, machine: SimMachine, violations: Iterable[tuple[str, str]]) -> None:
         for group, text in violations:

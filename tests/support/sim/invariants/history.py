@@ -66,6 +66,11 @@ class NodeHistory:
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
     met: set[str] = field(default_factory=set)
 
+    @property
+    def is_in_transition(self) -> bool:
+        """True while a resource is starting or stopping."""
+        return any(run.operation != "status" for run in self.operations.values())
+
     def is_busy(self, group: str) -> bool:
         return any(run.group == group for run in self.operations.values())
 
@@ -109,6 +114,8 @@ class WorldHistory:
     def __init__(self, world: SimWorld) -> None:
         self.world = world
         self.nodes = {machine: NodeHistory() for machine in world.machines}
+        self.transitions = 0  # the starts and stops of services so far
+        self.service_stops: Counter[str] = Counter()  # of running services, by group
         self._fences: list[_Fence] = []
 
     def on_new_daemon(self, machine: SimMachine) -> None:
@@ -129,6 +136,11 @@ class WorldHistory:
     def on_operation(self, machine: SimMachine, run: RunOperation) -> None:
         node = self.nodes[machine]
         node.operations[run.op] = run
+        if run.operation != "status" and run.resource.is_service:
+            self.transitions += 1
+        service = self.world.shared_services.get(run.resource.name, (run.group, run.resource.name))
+        if run.operation == "stop" and run.resource.is_service and service in machine.kernel.services:
+            self.service_stops[run.group] += 1
         if run.operation in machine.find_agent(run.group, run.resource).hanging:
             node.hanging.add(run.op)
 

@@ -43,6 +43,11 @@ class LivenessChecker:
         self._waits: dict[tuple[SimMachine, str], _Wait] = {}  # by candidate and group
         self._conditions: object = None
 
+    @property
+    def is_waiting(self) -> bool:
+        """True if a group was down at the latest sample, although a node could serve it."""
+        return bool(self._waits)
+
     def can_run(self, machine: SimMachine, group: GroupDef) -> bool:
         """True if neither the machine's own condition, nor a command or constraint, keeps the group from it."""
         if machine.name not in group.prefer or not is_responsive(machine) or not _is_connected(machine):

@@ -1,4 +1,4 @@
-"""The checks that every random run adds: I, A, P, L5, and L1 for clusters of any size.
+"""The checks that every random run adds: I, A, P, F, L5, and L1 for clusters of any size.
 
 They assume that only faults and commands act on the cluster. A test that edits an engine's state would trip them.
 """
@@ -9,11 +9,13 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy.fencing import FenceCause
 from hbcore.model.commands import Command
-from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunOperation, SetLeases
+from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunOperation, SetLeases, Shutdown
 from hbcore.model.events import Event
 from tests.support.sim.invariants.addresses import AddressChecker
 from tests.support.sim.invariants.commands import CommandLedger
+from tests.support.sim.invariants.fences import FenceChecker
 from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory
 from tests.support.sim.invariants.livelock import LivelockChecker
@@ -34,6 +36,7 @@ class StrictChecks:
         self.history = WorldHistory(world)
         self.addresses = AddressChecker(world, self._report)
         self.commands = CommandLedger(self.history)
+        self._fences = FenceChecker(self.history)
         self._livelock = LivelockChecker(self.history, self._report)
         self.liveness = LivenessChecker(self.history, self.commands, self._report)
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
@@ -59,6 +62,7 @@ class StrictChecks:
         if self.history.nodes[machine].engine is not engine:
             self.history.on_new_daemon(machine)
             self.commands.on_new_daemon(machine)
+            self._fences.on_new_daemon(machine)
             self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
         self.history.on_events(machine, events)
         self._livelock.on_step(machine)
@@ -80,6 +84,11 @@ class StrictChecks:
             self._leases[machine] = {lease.group for lease in effect.held}
         elif type(effect) is FenceNode and not effect.status_only:
             self.history.on_fence(machine, effect)
+        elif type(effect) is Shutdown and effect.clean:
+            self._fences.on_clean_shutdown(machine)
+        elif type(effect) is LogEvent and effect.code in list(FenceCause):
+            if objection := self._fences.find_objection(machine, effect.about):
+                self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
         elif type(effect) is LogEvent and effect.code == "stop-blocked":
             self._check_block(machine, effect.about)
 

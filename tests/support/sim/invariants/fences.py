@@ -1,0 +1,51 @@
+"""Check invariant F: the cluster fences no node that is healthy and in contact, or that it has seen leave cleanly."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hbcore.engine.engine import Engine
+from tests.support.sim.invariants.history import WorldHistory, is_responsive
+
+if TYPE_CHECKING:
+    from tests.support.sim.cluster.machine import SimMachine
+
+
+class FenceChecker:
+    """The clean departures of one run, and the judgment of its automatic fences."""
+
+    def __init__(self, history: WorldHistory) -> None:
+        self._history = history
+        self._observers: dict[SimMachine, list[Engine | None]] = {}  # of each machine's departure, until it is back
+
+    def on_clean_shutdown(self, machine: SimMachine) -> None:
+        """Record a departure, unless a peer may miss it or maintenance leaves the groups in an unknown state."""
+        assert machine.engine is not None
+        nodes = self._history.nodes
+        if any(group.frozen for group in machine.engine.state.groups.values()):
+            return
+        since_ns = machine.world.now - machine.lease.deadtime_ns
+        has_path = machine.world.network.has_heartbeat_path
+        if all(
+            is_responsive(peer)
+            and has_path(machine.index, peer.index)
+            and peer.name in nodes[machine].met
+            and nodes[peer].audible_since_ns.get(machine, since_ns) < since_ns
+            for peer in machine.peers
+        ):
+            self._observers[machine] = [peer.engine for peer in machine.peers]
+
+    def on_new_daemon(self, machine: SimMachine) -> None:
+        self._observers.pop(machine, None)
+
+    def find_objection(self, fencer: SimMachine, node: str) -> str:
+        """Return why the node must not be fenced, or ""."""
+        history = self._history
+        target = next(peer for peer in fencer.peers if peer.name == node)
+        if target.replicas:  # DRBD has its own connection, and its own reasons
+            return ""
+        if target.clean_exit and fencer.engine in self._observers.get(target, ()):
+            return "has left cleanly"
+        if history.has_synchronized(target, fencer) and not history.nodes[target].failures:
+            return "is healthy and in contact"
+        return ""
