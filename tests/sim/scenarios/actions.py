@@ -49,7 +49,7 @@ def perform(action: Action, machine: SimMachine, rng: RandomStream) -> None:
     name = feature_name(action)
     machine.world.checker.count(f"action {name}")
     machine.world.log_event(machine.name, "sim-action", "info", ("action", name))
-    if action in RESOURCE_FAULTS:
+    if name in map(feature_name, RESOURCE_FAULTS):
         machine.world.checker.count(RESOURCE_FAULT_COUNTER)
     if is_responsive(machine):
         _preview(machine, rng)
@@ -77,14 +77,14 @@ def wait(world: SimWorld, rng: RandomStream) -> None:
     history = world.checker.history
     for _ in range(rng.choice((1, 1, 2, 3, 5, 8))):
         progress = (len(world.log), history.transitions)
-        end_ns = world.now + (1 if _is_calm(world) else 6) * SECOND
+        end_ns = world.now + (1 if is_calm(world) else 6) * SECOND
         while (len(world.log), history.transitions) == progress:
             if not world.advance(end_ns):
                 return
     world.run(rng.uniform(0, rng.choice((0.003, 0.3))))
 
 
-def _is_calm(world: SimWorld) -> bool:
+def is_calm(world: SimWorld) -> bool:
     """True if all nodes are in contact and no operation is under way, so that no timeout is about to expire."""
     nodes = world.checker.history.nodes.values()
     has_path = world.network.has_heartbeat_path
@@ -216,7 +216,7 @@ def _missing_software(machine: SimMachine, rng: RandomStream) -> None:
     _replace_agent(machine, rng, AgentBehavior(is_missing=not lacks_software, lacks_software=lacks_software))
 
 
-def _crash_service(machine: SimMachine, rng: RandomStream) -> None:
+def crash_service(machine: SimMachine, rng: RandomStream) -> None:
     monitored = {one.name for group in machine.config.groups for one in group.resources if one.is_service}
     if services := sorted(key for key in machine.kernel.services if key[1] in monitored):
         machine.kernel.services.discard(rng.choice(services))
@@ -242,7 +242,7 @@ RESOURCE_FAULTS: dict[Action, float] = {
     _failing_operation: 4.0,
     _slow_agent: 2.0,
     _missing_software: 2.5,
-    _crash_service: 3.0,
+    crash_service: 3.0,
     from_catalog("address"): 1.0,
     failing_check: 0.2,
 }
@@ -260,7 +260,7 @@ def _draw_groups(console: SimMachine, rng: RandomStream) -> list[str]:
     return names if rng.chance(0.3) else [rng.choice(names)]
 
 
-def _standby(machine: SimMachine, rng: RandomStream) -> None:
+def standby(machine: SimMachine, rng: RandomStream) -> None:
     console = _draw_console(machine, rng)
     is_standby = console.engine is not None and console.engine.state.is_standby(machine.name)
     console.run_command(CommandVerb.ONLINE if is_standby else CommandVerb.STANDBY, machine.name)
@@ -278,10 +278,12 @@ def move(machine: SimMachine, rng: RandomStream) -> None:
 
 
 def _takeover(machine: SimMachine, rng: RandomStream) -> None:
-    rng.choice(machine.peers).run_command(CommandVerb.TAKEOVER, scope=rng.choice(("all", "all", "local", "foreign", "failback")))
+    rng.choice(machine.peers).run_command(
+        CommandVerb.TAKEOVER, scope=rng.choice(("all", "all", "local", "foreign", "failback"))
+    )
 
 
-def _stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
+def stop_or_start(machine: SimMachine, rng: RandomStream) -> None:
     console = _draw_console(machine, rng)
     for group in _draw_groups(console, rng):
         is_enabled = console.engine is not None and console.engine.state.is_enabled(group)
@@ -296,7 +298,7 @@ def restart(machine: SimMachine, rng: RandomStream) -> None:
     )
 
 
-def _cleanup(machine: SimMachine, rng: RandomStream) -> None:
+def cleanup(machine: SimMachine, rng: RandomStream) -> None:
     """Repair the agents, and then have the cluster forget their failures."""
     for other in machine.world.machines:
         faults.repair_agents(other)
@@ -304,7 +306,7 @@ def _cleanup(machine: SimMachine, rng: RandomStream) -> None:
         machine.run_command(CommandVerb.CLEANUP, group=group)
 
 
-def _maintenance(machine: SimMachine, rng: RandomStream) -> None:
+def maintenance(machine: SimMachine, rng: RandomStream) -> None:
     """Put the cluster, a node or a group into maintenance for a while."""
     console = _draw_console(machine, rng)
     node, group = rng.choice([("", ""), (machine.name, ""), ("", rng.choice(console.config.groups).name)])
@@ -316,12 +318,12 @@ def _maintenance(machine: SimMachine, rng: RandomStream) -> None:
     _repair_later(machine.world, rng, end)
 
 
-def _reload(machine: SimMachine, rng: RandomStream) -> None:
+def reload(machine: SimMachine, rng: RandomStream) -> None:
     for other in rng.choice([[machine], machine.world.machines]):
         other.hot_restart(other.config)
 
 
-def _leave(machine: SimMachine, rng: RandomStream) -> None:
+def leave(machine: SimMachine, rng: RandomStream) -> None:
     """Shut hbcored down until the final repair."""
     machine.request_shutdown()
 
@@ -354,17 +356,17 @@ def _preview(machine: SimMachine, rng: RandomStream) -> None:
 
 
 OPERATIONS: dict[Action, float] = {
-    _standby: 3.0,
+    standby: 3.0,
     move: 3.0,
     _takeover: 1.0,
-    _stop_or_start: 3.0,
+    stop_or_start: 3.0,
     restart: 2.0,
-    _cleanup: 1.0,
-    _maintenance: 4.0,
-    _reload: 3.0,
+    cleanup: 1.0,
+    maintenance: 4.0,
+    reload: 3.0,
     from_catalog("shutdown"): 2.5,
     from_catalog("reboot"): 2.0,
-    _leave: 1.5,
+    leave: 1.5,
     restart_cluster: 1.0,
     _fence: 0.7,
     _confirm_off: 1.0,

@@ -27,7 +27,7 @@ from hbcore.model.config import MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups
 from hbcore.model.timing import PROFILES
-from tests.sim.scenarios import actions, recovery, routine
+from tests.sim.scenarios import actions, drills, recovery, routine
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles, SimVersion
 from tests.sim.scenarios.edit_invariants import EditChecker
 from tests.sim.scenarios.edits import (
@@ -163,6 +163,19 @@ class EditScenario:
                 recovery.await_service(self.world)
             if self.rng.chance(0.2):
                 recovery.repair(self.world)
+
+    def edit_in_drills(self) -> None:
+        """Make a few edits by command, each as the trigger of one of the `drills`."""
+
+        def edit(machine: SimMachine, rng: RandomStream) -> None:
+            for _ in range(rng.choice((1, 1, 2))):
+                self._insist_on_edit()
+
+        for _ in range(2):
+            recovery.repair(self.world)
+            if not self.settle():
+                self.checker.fail_convergence()
+            drills.perform_drill(self.world, self.rng, edit)
 
     def _insist_on_edit(self) -> None:
         """Repeat a command for a few seconds, so that it takes effect at the first moment at which it is admitted."""
@@ -597,7 +610,9 @@ def run_seed(
     has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.7)
     if has_different_software(swarm):
         scenario.remove_unused_agents()
-    if has_actions:
+    if has_actions and world.config.fencing and swarm.enables("drills", 0.5):
+        scenario.edit_in_drills()
+    elif has_actions:
         scenario.edit_in_a_hurry()
     else:
         _edit_around_faults(scenario, rng)

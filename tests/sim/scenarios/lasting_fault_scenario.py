@@ -5,19 +5,23 @@ each of which everything is repaired, and each group must run on exactly one nod
 
 - The healthy cluster gets steps of `routine` administration.
 - A few kinds of `actions` are repeated. Before the repair, the cluster must serve what it still can.
+- One of the `drills` interrupts a transition.
+- A service is broken on every server. The nodes must not fence or reset each other without end.
 - One server has a lasting fault, and the others must serve in its place. Up to three short faults hit the nodes at
-  about the same time. This finds a failover that never happens, which a repair would hide.
+  about the same time. This finds a failover that never happens, which a repair would hide. The survivors must
+  then also get over a restart or a crash.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
-from tests.sim.scenarios import actions, recovery, routine, shapes
+from tests.sim.scenarios import actions, drills, recovery, routine, shapes
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -37,9 +41,11 @@ from tests.support.sim.majority_scenario import MajorityRunResult, inject_if_app
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm, feature_name
 
-TOPOLOGIES = {(2, 0): 10.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
+TOPOLOGIES = {(2, 0): 12.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
 SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall")
 BOOT_LIMIT_S = 20
+CYCLE_LIMIT_S = 200
+CYCLE_QUIET_S = 25  # longer than any wait for a watchdog or a fence
 FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
 
 
@@ -51,9 +57,9 @@ def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
         config = replace(config, timing=SLOW_TIMING)
     if nodes == 2 or swarm.enables("ping-node", 0.6):
         config = with_ping_node(config)
-    if nodes == 2 or swarm.enables("fence-devices", 0.6):
+    if nodes == 2 or swarm.enables("fence-devices", 0.5):
         config = with_fence_devices(config)
-    if swarm.enables("watchdog", 0.1 if config.fencing else 0.7):
+    if swarm.enables("watchdog", 0.1 if config.fencing else 0.8):
         config = with_watchdog(config)
     if swarm.enables("short-waits", 0.9):
         config = with_short_waits(config)
@@ -133,6 +139,12 @@ def _dead_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     return machine.config.groups
 
 
+def _departed_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    machine.can_boot = False
+    faults.inject(machine.world, FaultSpec(0, "reboot", machine.index))
+    return machine.config.groups
+
+
 def _unplugged_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     network = machine.world.network
     network.interface_faults |= {(machine.index, device): "silent" for device in network.link_interfaces}
@@ -203,7 +215,7 @@ def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[Gr
 def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     world = victim.world
     config = world.config
-    weights = {_dead_server: 3.0, _dead_hbcored: 1.0, _broken_service: 2.0}
+    weights = {_dead_server: 3.0, _departed_server: 1.0, _dead_hbcored: 1.0, _broken_service: 2.0}
     weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
     if any(group.exclusive for group in config.groups) and (config.fencing or config.watchdog):
         weights |= {_missing_agent: 1.5, _unstoppable_database: 2.0}
@@ -269,7 +281,33 @@ def _fail_for_good(world: SimWorld, rng: RandomStream) -> None:
         duration_ns = rng.duration_ns(100, rng.choice((2_000, 10_000)))
         inject_if_applicable(world, FaultSpec(0, kind, target.index, duration_ns=duration_ns))
     require_failover(victim, displaced)
+    for _ in range(rng.choice((0, 1, 2))):
+        action = rng.choice(
+            (actions.restart, actions.crash_service, actions.reload, actions.from_catalog("kill-daemon"))
+        )
+        actions.perform(action, max(victim.peers, key=lambda peer: len(peer.kernel.services)), rng)
+        require_failover(victim, displaced)
     victim.can_boot = True
+
+
+def _fail_everywhere(world: SimWorld, rng: RandomStream) -> None:
+    """Make services neither run nor stop on some or all servers, and require that the fencing comes to an end."""
+    counts = world.checker.counts
+    before = counts.copy()
+    name = rng.choice(("failing-status-and-stop", "failing-start-and-stop"))
+    machines = rng.choice([world.machines, world.machines, [rng.choice(world.machines)]])
+    groups = rng.choice([world.config.groups[:3], (rng.choice(world.config.groups),)])
+    for group in groups:
+        drills.impair(machines, group, name, rng)
+    trigger = rng.choice((actions.restart, actions.crash_service, actions.blackout))
+    actions.perform(trigger, drills.find_owner(world, groups[0]), rng)
+    world.run(5)
+    world.run_repairs()
+    recovery.await_quiet(world, CYCLE_QUIET_S, CYCLE_LIMIT_S)
+    resets = sum((counts - before)[event] for event in ("powered off by fencing", "restarted by the watchdog"))
+    timeout_ns = min(one.policy.failure_timeout_ns for group in groups for one in group.resources)
+    if resets > (len(groups) + 1) * len(machines) and timeout_ns > CYCLE_LIMIT_S * SECOND:
+        world.checker.fail("L5", f"nodes were fenced or reset {resets} times for the same fault")
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, swarm: Swarm) -> MajorityRunResult:
@@ -280,7 +318,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         on_start(world)
     for machine in world.machines:
         machine.boot()
-    if swarm.enables("routine", 0.25):
+    if swarm.enables("routine", 0.15):
         _require_recovery(world)
         for _ in range(3):
             routine.perform_step(world, rng)
@@ -289,12 +327,15 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         actions.wait(world, rng)
     else:
         recovery.run_until(world, lambda: recovery.is_all_served(world), BOOT_LIMIT_S)
-    for episode in range(1, rng.choice((2, 3))):
+    for episode in range(1, 4):
         if world.checker.violations:
             break
-        if rng.chance(0.3):
-            _fail_for_good(world, rng)
-        else:
-            _operate(world, rng, episode)
+        episodes: list[tuple[Callable[[SimWorld, RandomStream], None], float]] = [
+            (drills.perform_drill, 12.0),
+            (_fail_for_good, 4.0),
+            (partial(_operate, episode=episode), 3.0),
+            (_fail_everywhere, 1.0),
+        ]
+        rng.weighted_choice(episodes)(world, rng)
         _require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

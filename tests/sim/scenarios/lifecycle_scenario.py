@@ -50,7 +50,15 @@ from tests.support.sim import majority_scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, SLOW_TIMING, build_cluster, with_fence_devices, with_hooks, with_ping_node, with_short_waits
+from tests.support.sim.configs import (
+    DEVICE,
+    SLOW_TIMING,
+    build_cluster,
+    with_fence_devices,
+    with_hooks,
+    with_ping_node,
+    with_short_waits,
+)
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream

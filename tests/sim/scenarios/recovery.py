@@ -11,9 +11,10 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER
+from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.health_observer import is_outage_unreported
 from tests.support.sim.invariants.liveness import is_serving
 
 RECOVERY_LIMIT_S = 75
@@ -21,6 +22,8 @@ STABLE_S = 3
 POLL_S = 0.25
 CONTACT_S = 2.5  # until `WorldHistory` counts nodes as being in contact
 OUTAGE_LIMIT_S = 150
+QUIET_LIMIT_S = 20
+FALSE_OK_LIMIT_S = 25  # longer than the detection time of `HealthObserver`
 
 
 def run_until(world: SimWorld, condition: Callable[[], object], limit_s: float) -> bool:
@@ -37,8 +40,18 @@ def is_all_served(world: SimWorld) -> bool:
     return all(any(is_serving(machine, group) for machine in world.machines) for group in newest.groups)
 
 
+def await_quiet(world: SimWorld, quiet_s: int = 6, limit_s: int = QUIET_LIMIT_S) -> None:
+    """Run until nothing has been logged for `quiet_s`. A cluster that is healthy and serves needs only two seconds."""
+
+    def is_quiet() -> bool:
+        silence_s = (world.now - world.log[-1].at_ns) / SECOND
+        return silence_s > quiet_s or (silence_s > 2 and is_calm(world) and is_all_served(world))
+
+    run_until(world, is_quiet, limit_s)
+
+
 def await_service(world: SimWorld) -> None:
-    """Leave the cluster alone while it could serve a group that is down.
+    """Leave the cluster alone while it could serve a group that is down, or reports OK without it.
 
     L1 needs about a minute to convict, and a repair or a command in that time would free a cluster that is stuck.
     """
@@ -46,6 +59,7 @@ def await_service(world: SimWorld) -> None:
     liveness = world.checker.strict.liveness
     run_until(world, lambda: is_all_served(world), CONTACT_S)
     run_until(world, lambda: not liveness.is_waiting, OUTAGE_LIMIT_S)
+    run_until(world, lambda: not is_outage_unreported(world), FALSE_OK_LIMIT_S)
 
 
 def repair(world: SimWorld) -> None:

@@ -47,12 +47,12 @@ def _run_two_nodes(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Sw
 
 
 SCENARIOS = {
-    "lasting": Scenario(35, lasting_fault_scenario.run_seed),
-    "edits": Scenario(35, edit_scenario.run_seed),
-    "lifecycle": Scenario(18, lifecycle_scenario.run_seed),
-    "replication": Scenario(5, replication_scenario.run_seed),
-    "two-node": Scenario(4, _run_two_nodes),
-    "majority": Scenario(2, random_cluster.run_seed),
+    "lasting": Scenario(54, lasting_fault_scenario.run_seed),
+    "edits": Scenario(30, edit_scenario.run_seed),
+    "lifecycle": Scenario(8, lifecycle_scenario.run_seed),
+    "replication": Scenario(3, replication_scenario.run_seed),
+    "two-node": Scenario(3, _run_two_nodes),
+    "majority": Scenario(1, random_cluster.run_seed),
     "membership": Scenario(1, membership_scenario.run_seed),
 }
 
@@ -65,8 +65,7 @@ def run_scenario(run_seed: SeedRunner, seed: int, swarm: Swarm) -> FinishedRun:
 
     def watch(world: SimWorld) -> None:
         worlds.append(world)
-        if swarm.enables("health-observer", 0.2):  # it is expensive
-            observers.append(HealthObserver(world))
+        observers.append(HealthObserver(world, is_sparse=swarm.enables("sparse-health-samples", 0.97)))
 
     try:
         run_seed(seed, watch, swarm=swarm)

@@ -131,6 +131,11 @@ def _move_on_failure(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     return _change_services(config, rng.choice(config.groups), policy=policy)
 
 
+def _second_service(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
+    group = rng.choice(config.groups)
+    return _change_group(config, group, resources=(*group.resources, Resource("app", "script", "app", policy=POLICY)))
+
+
 def _notifier(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     group = rng.choice(config.groups)
     resources = list(group.resources)
@@ -163,13 +168,14 @@ SHAPES: dict[Shape, float] = {
     _independent_group: 3.0,
     _colocated_group: 2.0,
     _ordered_group: 1.0,
-    _dependent_groups: 4.0,
+    _dependent_groups: 6.0,
     _rival_group: 1.5,
     _many_groups: 0.15,
     _no_address: 1.0,
     _second_address: 1.0,
+    _second_service: 1.0,
     _delayed_failover: 1.0,
-    _manual_failover: 3.0,
+    _manual_failover: 4.0,
     _delayed_failback: 0.5,
     _group_check: 1.5,
     _resource_check: 1.0,

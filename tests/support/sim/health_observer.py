@@ -16,8 +16,10 @@ from tests.sim.scenarios.health_invariants import passes_checks
 from tests.support.daemon.incidents import check_incidents
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.liveness import is_serving
 
 INTERVAL_NS = 500 * MS
+SPARSE_INTERVAL_NS = 4 * SECOND
 
 
 def status_of(machine: SimMachine) -> ClusterStatus | None:
@@ -26,6 +28,20 @@ def status_of(machine: SimMachine) -> ClusterStatus | None:
         return None
     machine.engine.state.extend_steady_state(machine.now)
     return build_status(machine.engine, _status_inputs(machine), machine.now)
+
+
+def is_outage_unreported(world: SimWorld) -> bool:
+    """True if a node reports OK now, although no node serves one of the groups that should be running."""
+    for machine in world.machines:
+        down = {
+            group.name for group in machine.config.groups if not any(is_serving(one, group) for one in world.machines)
+        }
+        status = status_of(machine) if down else None
+        if status is None or evaluate_health(status).state != "ok":
+            continue
+        if any(group.name in down and group.target_state == "started" for group in status.groups):
+            return True
+    return False
 
 
 def _status_inputs(machine: SimMachine) -> StatusInputs:
@@ -48,15 +64,17 @@ class HealthObserver:
         counts: How often each health state was seen, and how often a group was "faulty".
     """
 
-    def __init__(self, world: SimWorld, detection_ns: int = 0) -> None:
+    def __init__(self, world: SimWorld, detection_ns: int = 0, *, is_sparse: bool = False) -> None:
         """Start sampling the cluster.
 
         By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node. For a
         copy that the cluster did not start, it begins after the interval of the probes on standbys.
+        With `is_sparse`, which is much cheaper, samples are rare until one of them finds a false OK.
         """
         self.violations: list[str] = []
         self.counts = Counter[str]()
         self._world = world
+        self._is_sparse = is_sparse
         self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
         self._false_ok_since: dict[tuple[str, str], int] = {}  # by node and group
         self._stray_since: dict[tuple[str, tuple[str, str]], int] = {}  # by node and service
@@ -85,11 +103,11 @@ class HealthObserver:
             if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:
                 at_s = (since_ns - world.started_ns) / SECOND
                 self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} does not run exactly once")
-        world.schedule(INTERVAL_NS, self._sample)
+        world.schedule(SPARSE_INTERVAL_NS if self._is_sparse and not false_ok else INTERVAL_NS, self._sample)
 
     def _runs_once(self, group: GroupDef) -> bool:
         world = self._world
-        services = {world.shared_services.get(r.name, (group.name, r.name)) for r in group.resources if not r.address}
+        services = {world.shared_services.get(r.name, (group.name, r.name)) for r in group.resources if r.is_service}
         owners = [
             machine
             for machine in world.machines

@@ -368,7 +368,7 @@ class SimMachine:
 
         def check_timeout() -> None:
             if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns >= WATCHDOG_NS and self.powered:
-                self.world.checker.count("restarted by the watchdog")
+                self.world.checker.on_watchdog_reset(self)
                 self.power_off()
                 self.world.schedule(REBOOT_NS, lambda: None if self.powered else self.boot())
 

@@ -144,9 +144,12 @@ class SimWorld:
         self._repairs.append(repair)
         self.schedule(delay_ns, partial(self._run_repair, repair))
 
-    def run_repairs(self) -> None:
-        for repair in list(self._repairs):
+    def run_repairs(self) -> bool:
+        """End the faults whose repair is scheduled. Return False if there are none."""
+        repairs = list(self._repairs)
+        for repair in repairs:
             self._run_repair(repair)
+        return bool(repairs)
 
     def _run_repair(self, repair: Callable[[], None]) -> None:
         if repair in self._repairs:

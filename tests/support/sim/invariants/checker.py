@@ -19,8 +19,8 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
 
     I   After every step, a group's phase, ownership, lease, resource states and flags agree (see `group_state`).
     A   An address answers on at most one node, in any group or version (see `addresses`).
-    P   A group that the operator has stopped does not start (see `commands`).
-    F   No node is fenced that is healthy and in contact, or that was seen to leave cleanly (see `fences`).
+    P   A group that the operator has stopped does not start, nor does any on a node in standby (see `commands`).
+    F   Every automatic fence and every watchdog reset has a cause (see `fences`).
     L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
     L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).
 
@@ -376,6 +376,11 @@ class InvariantChecker:
         self.manual_failover.on_command(machine, command)
         if self.strict is not None:
             self.strict.on_command(machine, command)
+
+    def on_watchdog_reset(self, machine: SimMachine) -> None:
+        self.count("restarted by the watchdog")
+        if self.strict is not None and not self.strict.fences.is_reset_justified(machine):
+            self._record_violation("F", "", f"the watchdog resets {machine.name}, which is healthy and in contact")
 
     def on_power_off(self, machine: SimMachine) -> None:
         self._forget_ownership(machine)

@@ -60,6 +60,7 @@ class CommandLedger:
     def __init__(self, history: WorldHistory) -> None:
         self._history = history
         self._settings: dict[tuple[CommandVerb, str], _Setting] = {}  # by the verb that sets it, and group or node
+        self._maintenance_scopes: set[tuple[str, str]] = set()  # (node, group) of every maintenance so far
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         verb = _REVERSED_VERBS.get(command.verb, command.verb)
@@ -68,8 +69,12 @@ class CommandLedger:
             self._record(machine, (verb, _find_identity(machine, command.group)), is_set=is_set)
         elif verb is CommandVerb.STANDBY:
             self._record(machine, (verb, command.node or machine.name), is_set=is_set)
-        elif verb is CommandVerb.MAINTENANCE_ON and (is_set or not (command.group or command.node)):
-            self._record(machine, (verb, ""), is_set=is_set)  # any maintenance counts as one of the whole cluster
+        elif verb is CommandVerb.MAINTENANCE_ON:
+            scope = (command.node, command.group)
+            if is_set:
+                self._maintenance_scopes.add(scope)
+            if is_set or not any(scope) or self._maintenance_scopes == {scope}:
+                self._record(machine, (verb, ""), is_set=is_set)  # any maintenance counts as one of the whole cluster
         elif verb is CommandVerb.FENCE and not command.device:
             self._history.nodes[machine].met.add(command.node)
         elif verb is CommandVerb.UNDO:
@@ -119,8 +124,12 @@ class CommandLedger:
         return setting.is_set or not setting.is_certain or setting.known_since_ns(machine) == NEVER
 
     def forbids_start(self, machine: SimMachine, group: str) -> bool:
-        """True if the operator has stopped the group, and the machine must know that."""
-        setting = self._settings.get((CommandVerb.STOP, _find_identity(machine, group)))
+        """True if the operator has stopped the group or put the machine in standby, and the machine must know that."""
+        is_stopped = self._must_obey(machine, CommandVerb.STOP, _find_identity(machine, group))
+        return is_stopped or self._must_obey(machine, CommandVerb.STANDBY, machine.name)
+
+    def _must_obey(self, machine: SimMachine, verb: CommandVerb, subject: str) -> bool:
+        setting = self._settings.get((verb, subject))
         if setting is None or not setting.is_set or not setting.is_certain:
             return False
         nodes = self._history.nodes

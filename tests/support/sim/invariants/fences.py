@@ -1,10 +1,15 @@
-"""Check invariant F: the cluster fences no node that is healthy and in contact, or that it has seen leave cleanly."""
+"""Check invariant F: every automatic fence and every watchdog reset has a cause (safety.md 11).
+
+The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to start.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
+from hbcore.model.timing import WATCHDOG_NS
+from tests.support.sim.invariants.commands import CommandLedger
 from tests.support.sim.invariants.history import WorldHistory, is_responsive
 
 if TYPE_CHECKING:
@@ -14,7 +19,8 @@ if TYPE_CHECKING:
 class FenceChecker:
     """The clean departures of one run, and the judgment of its automatic fences."""
 
-    def __init__(self, history: WorldHistory) -> None:
+    def __init__(self, history: WorldHistory, commands: CommandLedger) -> None:
+        self._commands = commands
         self._history = history
         self._observers: dict[SimMachine, list[Engine | None]] = {}  # of each machine's departure, until it is back
 
@@ -38,6 +44,10 @@ class FenceChecker:
     def on_new_daemon(self, machine: SimMachine) -> None:
         self._observers.pop(machine, None)
 
+    def is_reset_justified(self, machine: SimMachine) -> bool:
+        """True if the machine has had a fault since shortly before it last fed its watchdog."""
+        return machine.world.now - self._history.nodes[machine].troubled_ns <= WATCHDOG_NS + machine.lease.grace_ns
+
     def find_objection(self, fencer: SimMachine, node: str) -> str:
         """Return why the node must not be fenced, or ""."""
         history = self._history
@@ -46,6 +56,11 @@ class FenceChecker:
             return ""
         if target.clean_exit and fencer.engine in self._observers.get(target, ()):
             return "has left cleanly"
-        if history.has_synchronized(target, fencer) and not history.nodes[target].failures:
-            return "is healthy and in contact"
+        record = history.nodes[target]
+        if not record.failed_stops and history.has_synchronized(target, fencer, record.failed_stop_ns):
+            return "is in contact and has no failed stop"
+        if node in fencer.config.witnesses:
+            return "is a witness"
+        if all(self._commands.forbids_start(fencer, group.name) for group in fencer.config.groups):
+            return "keeps no group from starting"
         return ""

@@ -52,6 +52,8 @@ class NodeHistory:
         hanging: The IDs of its operations that run until their timeout, even if the agent is repaired meanwhile.
         failures: By group, how many operations have failed since the machine booted.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
+        failed_stop_ns: When `failed_stops` was last not empty.
+        troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
         met: The peers with which this run of pulse has been in contact, or which the operator has confirmed off.
     """
@@ -63,6 +65,8 @@ class NodeHistory:
     hanging: set[int] = field(default_factory=set)
     failures: Counter[str] = field(default_factory=Counter)
     failed_stops: set[tuple[str, str]] = field(default_factory=set)
+    failed_stop_ns: int = 0
+    troubled_ns: int = 0
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
     met: set[str] = field(default_factory=set)
 
@@ -168,6 +172,11 @@ class WorldHistory:
             for other in node.audible_since_ns:
                 if other.name not in node.met and self.has_synchronized(other, machine):
                     node.met.add(other.name)
+            if node.failed_stops:
+                node.failed_stop_ns = world.now
+            is_in_contact = all(self.has_synchronized(peer, machine) for peer in machine.peers)
+            if node.failed_stops or not is_in_contact or not has_working_disk(machine):
+                node.troubled_ns = world.now
             if machine.failing_checks:
                 for group in machine.config.groups:
                     if any(one.check and one.check.name in machine.failing_checks for one in group.resources):

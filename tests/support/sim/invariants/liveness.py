@@ -90,10 +90,10 @@ class LivenessChecker:
     def list_candidates(self, config: ClusterConfig, group: GroupDef) -> list[SimMachine]:
         """Return the machines that could serve a group of the newest version, `config`.
 
-        The list is empty unless every member is either powered off, or in contact with all that are not.
+        The list is empty unless every member is powered off, has left, or is in contact with all the others.
         """
         members = [machine for machine in self._world.machines if machine.name in config.nodes]
-        live = [machine for machine in members if machine.powered]
+        live = [machine for machine in members if machine.powered and not _has_left(machine)]
         if not all(self._history.has_synchronized(*pair) for pair in combinations_with_replacement(live, 2)):
             return []
         if any(self._may_obstruct(machine, config, group) for machine in live):
@@ -104,8 +104,10 @@ class LivenessChecker:
         if len(live) == len(members):
             return candidates
         needs_fencing = group.exclusive or not config.trusts_arp
-        if needs_fencing and not all(_can_be_fenced(one, config) for one in members if not one.powered):
+        if needs_fencing and not all(_can_be_fenced(one, config) for one in members if one not in live):
             return []
+        if not config.uses_majority and not group.addresses and all(machine.powered for machine in members):
+            return []  # docs/guide/limits.md: the peer is up without hbcored
         if config.uses_majority:
             return candidates if 2 * len(live) > len(members) else []
         return [machine for machine in candidates if not self._must_await_peer(machine, group)]
@@ -190,6 +192,11 @@ def is_serving(machine: SimMachine, group: GroupDef) -> bool:
         elif shared.get(resource.name, (group.name, resource.name)) not in kernel.services and resource.is_service:
             return False
     return True
+
+
+def _has_left(machine: SimMachine) -> bool:
+    """True if hbcored has shut down cleanly, and has left nothing running."""
+    return bool(machine.clean_exit) and not machine.kernel.services and not machine.kernel.addresses
 
 
 def _is_connected(machine: SimMachine) -> bool:

@@ -94,6 +94,17 @@ class StartOrderChecker:
                 self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
 
 
+def find_running_successor(machine: SimMachine, stop: RunOperation) -> str:
+    """Return a service that the cluster has started on the storage that it is stopping, and that still runs, or ""."""
+    record = machine.kernel.records.get(stop.group)
+    if record is None or not stop.resource.is_storage or stop.resource not in record.definition.resources:
+        return ""
+    resources = record.definition.resources
+    later = {one.name for one in resources[resources.index(stop.resource) + 1 :] if one.is_service}
+    running = (entry.name for entry in record.resources if _is_running(machine, stop.group, entry.name))
+    return next((name for name in running if name in later), "")
+
+
 def _iter_primaries(engine: Engine, name: str) -> Iterator[GroupDef]:
     groups = engine.state.groups
     while name in groups and (name := groups[name].definition.ordered_primary):

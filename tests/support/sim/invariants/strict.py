@@ -20,6 +20,7 @@ from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory
 from tests.support.sim.invariants.livelock import LivelockChecker
 from tests.support.sim.invariants.liveness import LivenessChecker
+from tests.support.sim.invariants.start_order import find_running_successor
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -36,7 +37,7 @@ class StrictChecks:
         self.history = WorldHistory(world)
         self.addresses = AddressChecker(world, self._report)
         self.commands = CommandLedger(self.history)
-        self._fences = FenceChecker(self.history)
+        self.fences = FenceChecker(self.history, self.commands)
         self._livelock = LivelockChecker(self.history, self._report)
         self.liveness = LivenessChecker(self.history, self.commands, self._report)
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
@@ -62,7 +63,7 @@ class StrictChecks:
         if self.history.nodes[machine].engine is not engine:
             self.history.on_new_daemon(machine)
             self.commands.on_new_daemon(machine)
-            self._fences.on_new_daemon(machine)
+            self.fences.on_new_daemon(machine)
             self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
         self.history.on_events(machine, events)
         self._livelock.on_step(machine)
@@ -77,7 +78,9 @@ class StrictChecks:
             self.history.on_operation(machine, effect)
             self._livelock.on_operation(machine, effect)
             if effect.operation == "start" and self.commands.forbids_start(machine, effect.group):
-                self._report("P", effect.group, f"{machine.name} started {effect.resource.name} of a stopped group")
+                self._report("P", effect.group, f"{machine.name} started {effect.resource.name} against a command")
+            if effect.operation == "stop" and (later := find_running_successor(machine, effect)):
+                self._report("O", effect.group, f"{machine.name} stopped {effect.resource.name} before {later}")
         elif type(effect) is PersistState:
             self._livelock.on_write(machine)
         elif type(effect) is SetLeases:
@@ -85,9 +88,9 @@ class StrictChecks:
         elif type(effect) is FenceNode and not effect.status_only:
             self.history.on_fence(machine, effect)
         elif type(effect) is Shutdown and effect.clean:
-            self._fences.on_clean_shutdown(machine)
+            self.fences.on_clean_shutdown(machine)
         elif type(effect) is LogEvent and effect.code in list(FenceCause):
-            if objection := self._fences.find_objection(machine, effect.about):
+            if objection := self.fences.find_objection(machine, effect.about):
                 self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
         elif type(effect) is LogEvent and effect.code == "stop-blocked":
             self._check_block(machine, effect.about)

@@ -1,0 +1,133 @@
+"""Aim a few `actions` at one transition of one group, and then leave the cluster alone.
+
+A drill may first impair an agent. It then triggers a transition on the group's node, and interrupts that. Independent
+random actions seldom meet in this way: a failing stop, for example, matters only where the service is about to stop.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec.structs import replace
+
+from hbcore.model.commands import CommandVerb
+from hbcore.model.config import SECOND, GroupDef
+from tests.sim.scenarios import actions, recovery
+from tests.sim.scenarios.actions import Action, from_catalog
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.machine import SimMachine
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.liveness import is_serving
+from tests.support.sim.rng import RandomStream
+
+IMPAIRMENTS = {  # name: (behavior, weight)
+    **{name: (behavior, 1.0) for name, behavior in actions.MISBEHAVIORS.items()},
+    "slow": (AgentBehavior(start_ns=4 * SECOND, stop_ns=3 * SECOND), 6.0),
+    "failing-start": (AgentBehavior(failing=frozenset({"start"})), 3.0),
+    "failing-stop": (AgentBehavior(failing=frozenset({"stop"})), 4.0),
+    "failing-status": (AgentBehavior(failing=frozenset({"status"})), 1.0),
+    "failing-start-and-stop": (AgentBehavior(failing=frozenset({"start", "stop"})), 1.0),
+    "hanging-start": (AgentBehavior(hanging=frozenset({"start"})), 1.0),
+    "hanging-stop": (AgentBehavior(hanging=frozenset({"stop"})), 1.0),
+    "missing": (AgentBehavior(is_missing=True), 3.0),
+}
+TRIGGERS: dict[Action, float] = {
+    actions.move: 2.0,
+    actions.standby: 2.0,
+    actions.stop_or_start: 2.0,
+    actions.restart: 2.5,
+    actions.crash_service: 3.5,
+    actions.maintenance: 1.0,
+    actions.leave: 1.0,
+    actions.blackout: 1.5,
+    actions.restart_cluster: 0.5,
+    from_catalog("reboot"): 1.5,
+    from_catalog("power"): 2.5,
+    from_catalog("address"): 0.5,
+    from_catalog("switch"): 1.0,
+    from_catalog("interface", "down", "silent", "no-tx", "no-rx"): 2.0,
+}
+
+
+def _revoke_commands(machine: SimMachine, rng: RandomStream) -> None:
+    recovery.end_overrides(machine.world)
+    for group in machine.config.groups:
+        if machine.engine is not None and not machine.engine.state.is_enabled(group.name):
+            machine.run_command(CommandVerb.START, group=group.name)
+
+
+def _end_faults(machine: SimMachine, rng: RandomStream) -> None:
+    machine.world.run_repairs()
+
+
+INTERRUPTIONS: dict[Action, float] = TRIGGERS | {
+    from_catalog("kill-daemon"): 7.0,
+    from_catalog("kill-pulse"): 4.0,
+    from_catalog("kill-hbcored"): 1.5,
+    from_catalog("freeze"): 1.5,
+    from_catalog("shutdown"): 1.5,
+    actions.reload: 3.0,
+    actions.maintenance: 3.0,
+    actions.cleanup: 1.0,
+    _revoke_commands: 2.0,
+    _end_faults: 2.0,
+}
+
+
+def find_owner(world: SimWorld, group: GroupDef) -> SimMachine:
+    """Return the machine that serves the group, or else the first one."""
+    return max(world.machines, key=partial(is_serving, group=group))
+
+
+def impair(machines: list[SimMachine], group: GroupDef, name: str, rng: RandomStream) -> None:
+    """Give one service of the group one of the `IMPAIRMENTS` on the machines."""
+    services = [resource.name for resource in group.resources if resource.is_service]
+    if not services:
+        return
+    service = rng.choice(services)
+    behavior, _ = IMPAIRMENTS[name]
+    for machine in machines:
+        machine.world.checker.count(actions.RESOURCE_FAULT_COUNTER)
+        machine.world.log_event(machine.name, "sim-action", "info", ("action", name), ("resource", service))
+        machine.agents[group.name, service] = replace(behavior)
+        if machine.daemon is not None:
+            machine.daemon.inspect_host()
+
+
+def perform_drill(world: SimWorld, rng: RandomStream, trigger: Action | None = None) -> None:
+    """Perform one drill, by default with one of the `TRIGGERS`. The caller repairs the cluster afterward."""
+    group = rng.choice(world.machines[0].config.groups)
+    owner = find_owner(world, group)
+    if rng.chance(0.55):
+        name = rng.weighted_choice([(name, weight) for name, (_, weight) in IMPAIRMENTS.items()])
+        impair(rng.choice([[owner], [owner], [rng.choice(owner.peers)], world.machines]), group, name, rng)
+    if rng.chance(0.2):  # a peer then misses the transition
+        absence = rng.choice((actions.leave, from_catalog("power"), actions.standby, from_catalog("firewall")))
+        actions.perform(absence, rng.choice(owner.peers), rng)
+        world.run(rng.uniform(0, 4))
+    checks: dict[Action, float] = {actions.failing_check: 10.0} if group.all_checks else {}
+    actions.perform(trigger or rng.weighted_choice(list((TRIGGERS | checks).items())), owner, rng)
+    for _ in range(rng.choice((1, 1, 2, 2, 3))):
+        if rng.chance(0.25):
+            recovery.await_quiet(world)
+        else:
+            _await_transition(world, rng)
+        interruption = rng.weighted_choice(list((INTERRUPTIONS | checks).items()))
+        actions.perform(interruption, owner if rng.chance(0.4) else actions.draw_target(world, rng), rng)
+    recovery.await_quiet(world)
+    if rng.chance(0.5) and world.run_repairs():  # the nodes return, but their agents are still impaired
+        recovery.await_quiet(world)
+    recovery.await_service(world)
+
+
+def _await_transition(world: SimWorld, rng: RandomStream) -> None:
+    """Run until a random moment, which is usually within one of the next starts or stops."""
+    if rng.chance(0.4):
+        actions.wait(world, rng)
+        return
+    history = world.checker.history
+    count = history.transitions + rng.choice((0, 1, 1, 2, 3))
+    end_ns = world.now + 4 * SECOND
+    while history.transitions < count and world.advance(end_ns):
+        pass
+    world.run(rng.uniform(0, rng.choice((0.01, 0.3))))
