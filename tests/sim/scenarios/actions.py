@@ -11,7 +11,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, ClusterConfig
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -42,6 +42,8 @@ MISBEHAVIORS = {
 RESOURCE_FAULT_COUNTER = "faults of resources"
 MAX_DURATION_MS = 20_000  # of a fault that ends by itself
 UNTIL_REPAIR_NS = 3600 * SECOND
+FAULTS_WITHOUT_GAPS = ("power", "reboot", "shutdown", "kill-daemon", "kill-pulse", "address", "firewall")
+MANY_GROUPS = 8  # their overrides may not fit into one heartbeat
 CRASH_EFFECTS = ("persist-state", "write-record", "run-operation", "publish-report")
 
 
@@ -108,7 +110,14 @@ def _repair_later(world: SimWorld, rng: RandomStream, repair: Callable[[], None]
     world.schedule_repair(_draw_duration_ns(world, rng), repair)
 
 
+def has_protection_gaps(config: ClusterConfig) -> bool:
+    """True for a pair without fencing, in which a partition or a stall can let a group run twice (safety.md 4)."""
+    return not config.fencing and not config.uses_majority
+
+
 def _inject(machine: SimMachine, rng: RandomStream, kind: str, detail: str = "", amount: int = 0) -> None:
+    if has_protection_gaps(machine.config) and kind not in FAULTS_WITHOUT_GAPS:
+        return
     fault = FaultSpec(0, kind, machine.index, DEVICE, _draw_duration_ns(machine.world, rng), amount, detail)
     inject_if_applicable(machine.world, fault)
 
@@ -190,7 +199,7 @@ HOST_FAULTS: dict[Action, float] = {
 
 def _replace_agent(machine: SimMachine, rng: RandomStream, behavior: AgentBehavior) -> None:
     """Give the agent of a random service this behavior on the machine."""
-    keys = [(group.name, one.name) for group in machine.config.groups for one in group.resources if one.is_service]
+    keys = [(group.name, one.name) for group in machine.config.groups for one in group.resources if one.is_monitored]
     if keys:
         machine.agents[rng.choice(keys)] = replace(behavior)
     if machine.daemon is not None:
@@ -217,7 +226,7 @@ def _missing_software(machine: SimMachine, rng: RandomStream) -> None:
 
 
 def crash_service(machine: SimMachine, rng: RandomStream) -> None:
-    monitored = {one.name for group in machine.config.groups for one in group.resources if one.is_service}
+    monitored = {one.name for group in machine.config.groups for one in group.resources if one.is_monitored}
     if services := sorted(key for key in machine.kernel.services if key[1] in monitored):
         machine.kernel.services.discard(rng.choice(services))
 
@@ -257,7 +266,7 @@ def _draw_console(machine: SimMachine, rng: RandomStream) -> SimMachine:
 
 def _draw_groups(console: SimMachine, rng: RandomStream) -> list[str]:
     names = [group.name for group in console.config.groups]
-    return names if rng.chance(0.3) else [rng.choice(names)]
+    return names if rng.chance(0.3 if len(names) < MANY_GROUPS else 0.8) else [rng.choice(names)]
 
 
 def standby(machine: SimMachine, rng: RandomStream) -> None:

@@ -11,7 +11,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import SECOND, GroupDef
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from tests.sim.scenarios import actions, recovery
 from tests.sim.scenarios.actions import Action, from_catalog
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -81,7 +81,7 @@ def find_owner(world: SimWorld, group: GroupDef) -> SimMachine:
 
 def impair(machines: list[SimMachine], group: GroupDef, name: str, rng: RandomStream) -> None:
     """Give one service of the group one of the `IMPAIRMENTS` on the machines."""
-    services = [resource.name for resource in group.resources if resource.is_service]
+    services = [resource.name for resource in group.resources if resource.is_monitored]
     if not services:
         return
     service = rng.choice(services)
@@ -94,6 +94,21 @@ def impair(machines: list[SimMachine], group: GroupDef, name: str, rng: RandomSt
             machine.daemon.inspect_host()
 
 
+def _emphasize(config: ClusterConfig) -> dict[Action, float]:
+    """Return higher weights for the actions whose handling depends on an option that the cluster uses."""
+    weights: dict[Action, float] = {}
+    for group in config.groups:
+        if group.all_checks:
+            weights[actions.failing_check] = 8.0
+        if group.takeover_delay_ns:
+            weights[actions.blackout] = 8.0
+        if group.ordered_primary:
+            weights |= {actions.crash_service: 6.0, actions.restart: 5.0}
+    if len(config.groups) >= actions.MANY_GROUPS:
+        weights |= {actions.stop_or_start: 40.0, actions.move: 20.0}
+    return weights
+
+
 def perform_drill(world: SimWorld, rng: RandomStream, trigger: Action | None = None) -> None:
     """Perform one drill, by default with one of the `TRIGGERS`. The caller repairs the cluster afterward."""
     group = rng.choice(world.machines[0].config.groups)
@@ -101,18 +116,18 @@ def perform_drill(world: SimWorld, rng: RandomStream, trigger: Action | None = N
     if rng.chance(0.55):
         name = rng.weighted_choice([(name, weight) for name, (_, weight) in IMPAIRMENTS.items()])
         impair(rng.choice([[owner], [owner], [rng.choice(owner.peers)], world.machines]), group, name, rng)
-    if rng.chance(0.2):  # a peer then misses the transition
+    if rng.chance(0.7 if len(owner.config.groups) >= actions.MANY_GROUPS else 0.2):  # a peer then misses the transition
         absence = rng.choice((actions.leave, from_catalog("power"), actions.standby, from_catalog("firewall")))
         actions.perform(absence, rng.choice(owner.peers), rng)
         world.run(rng.uniform(0, 4))
-    checks: dict[Action, float] = {actions.failing_check: 10.0} if group.all_checks else {}
-    actions.perform(trigger or rng.weighted_choice(list((TRIGGERS | checks).items())), owner, rng)
+    emphasis = _emphasize(owner.config)
+    actions.perform(trigger or rng.weighted_choice(list((TRIGGERS | emphasis).items())), owner, rng)
     for _ in range(rng.choice((1, 1, 2, 2, 3))):
         if rng.chance(0.25):
             recovery.await_quiet(world)
         else:
             _await_transition(world, rng)
-        interruption = rng.weighted_choice(list((INTERRUPTIONS | checks).items()))
+        interruption = rng.weighted_choice(list((INTERRUPTIONS | emphasis).items()))
         actions.perform(interruption, owner if rng.chance(0.4) else actions.draw_target(world, rng), rng)
     recovery.await_quiet(world)
     if rng.chance(0.5) and world.run_repairs():  # the nodes return, but their agents are still impaired

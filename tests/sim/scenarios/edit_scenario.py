@@ -390,7 +390,7 @@ class EditScenario:
         """Perform one of the `actions`. A pair without fencing has protection gaps, so it gets no further faults."""
         world = self.world
         weights = actions.OPERATIONS
-        if world.config.fencing or world.config.uses_majority:
+        if not actions.has_protection_gaps(world.config):
             weights = (
                 weights | actions.RESOURCE_FAULTS | {one: 0.3 * weight for one, weight in actions.HOST_FAULTS.items()}
             )
@@ -610,7 +610,7 @@ def run_seed(
     has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.7)
     if has_different_software(swarm):
         scenario.remove_unused_agents()
-    if has_actions and world.config.fencing and swarm.enables("drills", 0.5):
+    if has_actions and swarm.enables("drills", 0.5):
         scenario.edit_in_drills()
     elif has_actions:
         scenario.edit_in_a_hurry()

@@ -50,16 +50,16 @@ FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
 
 
 def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
-    """Draw a cluster without protection gaps: a pair always has fence devices and a ping node."""
+    """Draw a cluster. A pair always has a ping node, and usually fence devices."""
     nodes, witnesses = rng.weighted_choice(list(TOPOLOGIES.items()))
     config = replace(build_cluster(nodes, 0, witnesses), auto_failback=swarm.enables("failback", 0.4))
     if not swarm.enables("fast-heartbeats", 0.02):
         config = replace(config, timing=SLOW_TIMING)
     if nodes == 2 or swarm.enables("ping-node", 0.6):
         config = with_ping_node(config)
-    if nodes == 2 or swarm.enables("fence-devices", 0.5):
+    if swarm.enables("fence-devices", 0.8 if nodes == 2 else 0.5):
         config = with_fence_devices(config)
-    if swarm.enables("watchdog", 0.1 if config.fencing else 0.8):
+    if swarm.enables("watchdog", 0.1 if config.fencing or nodes == 2 else 0.8):
         config = with_watchdog(config)
     if swarm.enables("short-waits", 0.9):
         config = with_short_waits(config)
@@ -84,7 +84,17 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
             for resource in group.resources:
                 behavior = AgentBehavior(rng.duration_ns(10, 600), rng.duration_ns(10, 900))
                 machine.agents[group.name, resource.name] = behavior
+    if swarm.enables("started-by-hand", 0.1) and not actions.has_protection_gaps(config):
+        _start_by_hand(world, rng)
     return world
+
+
+def _start_by_hand(world: SimWorld, rng: RandomStream) -> None:
+    """Run the services of the exclusive groups on one server, before the cluster has ever started."""
+    kernel = rng.choice(world.machines[: len(world.config.resource_nodes)]).kernel
+    for group in world.config.groups:
+        if group.exclusive and not group.related_groups:
+            kernel.services |= {(group.name, one.name) for one in group.resources if one.is_monitored}
 
 
 def _operate(world: SimWorld, rng: RandomStream, episode: int) -> None:
@@ -187,10 +197,16 @@ def _missing_agent(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]
 def _broken_service(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
     """Crash a service, and make its starts fail."""
     group = rng.choice(machine.config.groups)
-    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_service]))
+    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_monitored]))
     machine.agents[key] = replace(actions.MISBEHAVIORS[rng.choice(("failing-start", "dies-at-once"))])
     machine.kernel.services.discard(key)
     return []  # it may keep a service whose start was already in progress
+
+
+def _unhealthy_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
+    groups = machine.config.groups
+    machine.failing_checks |= {check.name for group in groups for check in group.checks}
+    return [group for group in groups if group.checks and not group.runs_with]
 
 
 def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
@@ -218,7 +234,9 @@ def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[Gro
     weights = {_dead_server: 3.0, _departed_server: 1.0, _dead_hbcored: 1.0, _broken_service: 2.0}
     weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
     if any(group.exclusive for group in config.groups) and (config.fencing or config.watchdog):
-        weights |= {_missing_agent: 1.5, _unstoppable_database: 2.0}
+        weights |= {_missing_agent: 2.5, _unstoppable_database: 4.0}
+    if any(group.checks for group in config.groups):
+        weights[_unhealthy_server] = 8.0
     inject = rng.weighted_choice(list(weights.items()))
     world.checker.count(f"fault {feature_name(inject)}")
     if inject in (_broken_service, _missing_agent, _unstoppable_database):
@@ -336,6 +354,6 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
             (partial(_operate, episode=episode), 3.0),
             (_fail_everywhere, 1.0),
         ]
-        rng.weighted_choice(episodes)(world, rng)
+        rng.weighted_choice(episodes[:1] if actions.has_protection_gaps(world.config) else episodes)(world, rng)
         _require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

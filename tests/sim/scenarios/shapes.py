@@ -133,7 +133,8 @@ def _move_on_failure(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
 
 def _second_service(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     group = rng.choice(config.groups)
-    return _change_group(config, group, resources=(*group.resources, Resource("app", "script", "app", policy=POLICY)))
+    policy = rng.choice([POLICY, replace(POLICY, monitor_ns=0), replace(POLICY, has_status=False)])
+    return _change_group(config, group, resources=(*group.resources, Resource("app", "script", "app", policy=policy)))
 
 
 def _notifier(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
@@ -170,10 +171,10 @@ SHAPES: dict[Shape, float] = {
     _ordered_group: 1.0,
     _dependent_groups: 6.0,
     _rival_group: 1.5,
-    _many_groups: 0.15,
+    _many_groups: 0.3,
     _no_address: 1.0,
     _second_address: 1.0,
-    _second_service: 1.0,
+    _second_service: 1.5,
     _delayed_failover: 1.0,
     _manual_failover: 4.0,
     _delayed_failback: 0.5,
