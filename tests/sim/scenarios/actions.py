@@ -65,7 +65,7 @@ def draw_target(world: SimWorld, rng: RandomStream) -> SimMachine:
 
 def _weigh_target(machine: SimMachine) -> float:
     if not machine.powered:
-        return 0.3
+        return 0.1
     if machine.world.checker.history.nodes[machine].is_in_transition:
         return 3.0
     return 2.0 if machine.kernel.services else 1.0

@@ -109,8 +109,8 @@ def _emphasize(config: ClusterConfig) -> dict[Action, float]:
     return weights
 
 
-def perform_drill(world: SimWorld, rng: RandomStream, trigger: Action | None = None) -> None:
-    """Perform one drill, by default with one of the `TRIGGERS`. The caller repairs the cluster afterward."""
+def perform_drill(world: SimWorld, rng: RandomStream, edit: Action | None = None) -> None:
+    """Perform one drill, usually with `edit` among its actions if that is given. The caller repairs the cluster."""
     group = rng.choice(world.machines[0].config.groups)
     owner = find_owner(world, group)
     if rng.chance(0.55):
@@ -121,14 +121,22 @@ def perform_drill(world: SimWorld, rng: RandomStream, trigger: Action | None = N
         actions.perform(absence, rng.choice(owner.peers), rng)
         world.run(rng.uniform(0, 4))
     emphasis = _emphasize(owner.config)
-    actions.perform(trigger or rng.weighted_choice(list((TRIGGERS | emphasis).items())), owner, rng)
+    triggers = TRIGGERS | emphasis
+    interruptions = INTERRUPTIONS | emphasis
+    if not actions.has_protection_gaps(world.config):
+        others = actions.HOST_FAULTS | actions.OPERATIONS
+        interruptions = {action: 0.2 * weight for action, weight in others.items()} | interruptions
+    if edit is not None:
+        triggers[edit] = 60.0
+        interruptions[edit] = 30.0
+    actions.perform(rng.weighted_choice(list(triggers.items())), owner, rng)
     for _ in range(rng.choice((1, 1, 2, 2, 3))):
         if rng.chance(0.25):
             recovery.await_quiet(world)
         else:
             _await_transition(world, rng)
-        interruption = rng.weighted_choice(list((INTERRUPTIONS | emphasis).items()))
-        actions.perform(interruption, owner if rng.chance(0.4) else actions.draw_target(world, rng), rng)
+        target = owner if owner.pulse is not None and rng.chance(0.4) else actions.draw_target(world, rng)
+        actions.perform(rng.weighted_choice(list(interruptions.items())), target, rng)
     recovery.await_quiet(world)
     if rng.chance(0.5) and world.run_repairs():  # the nodes return, but their agents are still impaired
         recovery.await_quiet(world)

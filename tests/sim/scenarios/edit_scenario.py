@@ -42,7 +42,14 @@ from tests.sim.scenarios.edits import (
 from tests.support.sim.cluster.daemon import AgentBehavior, CrashPoint
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_short_waits
+from tests.support.sim.configs import (
+    DEVICE,
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_short_waits,
+    with_watchdog,
+)
 from tests.support.sim.invariants.liveness import is_serving
 from tests.support.sim.majority_scenario import MajorityRunResult, repair_all
 from tests.support.sim.rng import RandomStream
@@ -83,6 +90,8 @@ class EditScenario:
         base = with_ping_node(build_cluster(size or default_size, witnesses=witnesses))
         if has_fencing:
             base = with_fence_devices(base)
+        elif base.uses_majority and swarm.enables("watchdog", 0.6):
+            base = with_watchdog(base)
         servers = base.resource_nodes
         groups = [build_group(servers, ADDRESSES[0], SERVICES["fs"][0], SERVICES["db"][0])]
         if rng.chance(0.4) or has_cross_group_edits(swarm):
@@ -165,11 +174,10 @@ class EditScenario:
                 recovery.repair(self.world)
 
     def edit_in_drills(self) -> None:
-        """Make a few edits by command, each as the trigger of one of the `drills`."""
+        """Make a few edits by command, as the triggers and interruptions of `drills`."""
 
         def edit(machine: SimMachine, rng: RandomStream) -> None:
-            for _ in range(rng.choice((1, 1, 2))):
-                self._insist_on_edit()
+            self._insist_on_edit()
 
         for _ in range(2):
             recovery.repair(self.world)

@@ -267,7 +267,7 @@ def _needs_confirmation(victim: SimMachine) -> bool:
 def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
     """Require that all groups come to be served, the `displaced` ones by another node than `victim`."""
     world = victim.world
-    operator_ns = world.now + 20 * SECOND
+    operator_ns = world.now + 16 * SECOND
 
     def is_served() -> bool:
         if world.now > operator_ns:

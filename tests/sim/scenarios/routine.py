@@ -151,9 +151,39 @@ def _harmless_fault(machine: SimMachine, rng: RandomStream) -> None:
     kind = rng.choice(("kill-daemon", "kill-pulse", "freeze", "hang", "switch", "firewall", "ping", "all-heartbeats"))
     duration_ns = rng.duration_ns(500, 3_000)
     groups = tuple(group for group in world.config.groups if group.exclusive and not group.related_groups)
-    with expect_no_stops(world, groups):
+    with expect_no_stops(world, world.config.groups if kind == "kill-daemon" else groups):
         faults.inject(world, FaultSpec(0, kind, machine.index, DEVICE, duration_ns))
         world.run_until(world.now + duration_ns)
+
+
+def _lose_idle_node(machine: SimMachine, rng: RandomStream) -> None:
+    """Cut the power of a node that runs nothing, and possibly replace a daemon in its absence."""
+    world = machine.world
+    idle = [one for one in world.machines if not one.kernel.services and not one.kernel.addresses]
+    if not idle or world.config.auto_failback or any(group.failback for group in world.config.groups):
+        return
+    victim = rng.choice(idle)
+    with expect_no_stops(world, world.config.groups):
+        victim.power_off()
+        world.run(rng.uniform(3, 10))
+        if rng.chance(0.5):
+            rng.choice(victim.peers).kill_daemon()
+        world.run(rng.uniform(1, 8))
+        victim.boot()
+
+
+def _stop_by_hand(machine: SimMachine, rng: RandomStream) -> None:
+    """Stop a service in maintenance, which the cluster must not react to until that ends."""
+    world = machine.world
+    if _run(world, rng, Command(CommandVerb.MAINTENANCE_ON)):
+        transitions = world.checker.history.transitions
+        actions.perform(actions.crash_service, machine, rng)
+        _disturb(world, rng)
+        world.run(rng.uniform(0, AFTERMATH_S))
+        if world.checker.history.transitions != transitions:
+            world.checker.fail("R", "a service was started or stopped in maintenance")
+        machine.run_command(CommandVerb.MAINTENANCE_OFF)
+        recovery.await_service(world)
 
 
 STEPS: dict[actions.Action, float] = {
@@ -164,6 +194,8 @@ STEPS: dict[actions.Action, float] = {
     _maintain: 1.5,
     _shut_down_node: 1.5,
     _harmless_fault: 2.0,
+    _lose_idle_node: 1.5,
+    _stop_by_hand: 1.0,
 }
 
 
