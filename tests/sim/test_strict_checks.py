@@ -238,7 +238,7 @@ def test_stop_that_is_forgotten_at_boot(monkeypatch: pytest.MonkeyPatch, is_wipe
     world = start()
     assert world.machines[1].run_command("group-stop", group=WEB) == ""
     assert run(world, 2) == set()
-    monkeypatch.setattr(EngineState, "is_enabled", lambda *_: True)
+    monkeypatch.setattr(EngineState, "is_wanted", lambda *_: True)
     for machine in world.machines:
         machine.power_off()
         if is_wiped:
