@@ -633,8 +633,9 @@ def run_seed(
             scenario.repair()
             world.run(1)
         scenario.require_failover()
+    has_failures = checker.counts[actions.RESOURCE_FAULT_COUNTER] > 0  # they can keep a group from the survivor
     if not scenario.settle():
         checker.fail_convergence()
-    elif world.config.fencing and not has_actions and swarm.enables("final-failover", 0.3):
+    elif world.config.fencing and not has_failures and swarm.enables("final-failover", 0.3):
         scenario.require_failover()
     return MajorityRunResult.from_world(world, seed)

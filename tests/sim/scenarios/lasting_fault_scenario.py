@@ -210,13 +210,20 @@ def _unhealthy_server(machine: SimMachine, rng: RandomStream) -> Sequence[GroupD
 
 
 def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[GroupDef]:
-    """Make a stop fail or hang, and keep the node in standby for as long as it does."""
+    """Make a stop fail or hang, and cause it by a crash, a shutdown, or a standby that lasts as long."""
     group = rng.choice([group for group in machine.config.groups if group.exclusive])
-    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_service]))
+    key = (group.name, rng.choice([resource.name for resource in group.resources if resource.is_monitored]))
     stop = frozenset({"stop"})
     agent = rng.choice([AgentBehavior(failing=stop), AgentBehavior(hanging=stop)])
     agent.closes_first = rng.chance(0.5)
     machine.agents[key] = agent
+    if rng.chance(0.25):
+        actions.crash_service(machine, rng)
+        return []
+    if rng.chance(0.25):
+        machine.can_boot = False
+        machine.request_shutdown()
+        return machine.config.groups
 
     def request_standby() -> None:
         if machine.agents[key] is agent:
@@ -233,8 +240,10 @@ def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[Gro
     config = world.config
     weights = {_dead_server: 3.0, _departed_server: 1.0, _dead_hbcored: 1.0, _broken_service: 2.0}
     weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
-    if any(group.exclusive for group in config.groups) and (config.fencing or config.watchdog):
-        weights |= {_missing_agent: 2.5, _unstoppable_database: 4.0}
+    # A node that is in contact is not fenced for a group with a delayed failover (docs/guide/limits.md).
+    is_fenceable = (config.fencing or config.watchdog) and not any(group.takeover_delay_ns for group in config.groups)
+    if is_fenceable and any(group.exclusive for group in config.groups):
+        weights |= {_missing_agent: 4.0, _unstoppable_database: 8.0}
     if any(group.checks for group in config.groups):
         weights[_unhealthy_server] = 8.0
     inject = rng.weighted_choice(list(weights.items()))
@@ -349,8 +358,8 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         if world.checker.violations:
             break
         episodes: list[tuple[Callable[[SimWorld, RandomStream], None], float]] = [
-            (drills.perform_drill, 12.0),
-            (_fail_for_good, 4.0),
+            (drills.perform_drill, 11.0),
+            (_fail_for_good, 5.0),
             (partial(_operate, episode=episode), 3.0),
             (_fail_everywhere, 1.0),
         ]
