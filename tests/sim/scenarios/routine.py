@@ -55,8 +55,9 @@ def _run(world: SimWorld, rng: RandomStream, command: Command) -> bool:
     if not pending.done_ns:
         world.checker.fail("R", f"{command.verb} has not succeeded: {pending.unmet}")
     for machine in world.machines:
+        hosts = world.machines if command.verb is CommandVerb.START else [machine]  # a start promises no node
         for group in world.config.groups:
-            if (group.name, machine.name) in pending.plan.expected and not is_serving(machine, group):
+            if (group.name, machine.name) in pending.plan.expected and not any(is_serving(one, group) for one in hosts):
                 world.checker.fail("R", f"{command.verb} has succeeded, but {machine.name} does not serve {group.name}")
     return True
 
