@@ -6,4 +6,5 @@ configuration, `lifecycle_scenario` for a database that is also handled by hand,
 `random_cluster` for up to seven nodes, and `membership_scenario` for changes of the node list.
 
 A `Swarm` limits each run to a few features. Add new faults and commands to `actions`, and kinds of groups to `shapes`.
+`drills` aims actions at one transition, and `routine` checks their exact effect on a healthy cluster.
 """
