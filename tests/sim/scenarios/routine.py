@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import GroupDef
+from hbcore.model.config import SECOND, GroupDef
 from tests.sim.scenarios import actions, recovery
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
@@ -35,10 +35,11 @@ def _require(world: SimWorld, condition: Callable[[], object], failure: str) -> 
 def expect_no_stops(world: SimWorld, groups: tuple[GroupDef, ...]) -> Iterator[None]:
     """Require that no service of the groups stops during the block or shortly after it."""
     before = world.checker.history.service_stops.copy()
-    first_entry = len(world.log)
+    since_ns = world.now - AFTERMATH_S * SECOND  # a planned move may already be under way
     yield
     world.run(AFTERMATH_S)
-    if any(entry.code == "moving" and dict(entry.args)["why"] in PLANNED_MOVES for entry in world.log[first_entry:]):
+    recent = (entry for entry in world.log if entry.at_ns >= since_ns)
+    if any(entry.code == "moving" and dict(entry.args)["why"] in PLANNED_MOVES for entry in recent):
         return
     for group in groups:
         if world.checker.history.service_stops[group.name] > before[group.name]:
