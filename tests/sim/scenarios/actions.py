@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from hbcore.engine.operator.planner import record_changes
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from tests.support.sim import faults
@@ -228,7 +229,8 @@ def _missing_software(machine: SimMachine, rng: RandomStream) -> None:
 def crash_service(machine: SimMachine, rng: RandomStream) -> None:
     monitored = {one.name for group in machine.config.groups for one in group.resources if one.is_monitored}
     if services := sorted(key for key in machine.kernel.services if key[1] in monitored):
-        machine.kernel.services.discard(rng.choice(services))
+        has_common_cause = machine.world.swarm.enables("services-crash-together", 0.5)
+        machine.kernel.services.difference_update(services if has_common_cause else [rng.choice(services)])
 
 
 def failing_check(machine: SimMachine, rng: RandomStream) -> None:
@@ -327,6 +329,32 @@ def maintenance(machine: SimMachine, rng: RandomStream) -> None:
     _repair_later(machine.world, rng, end)
 
 
+def undo(machine: SimMachine, rng: RandomStream) -> None:
+    """Run a command, and undo it after a while on any node."""
+    group = rng.choice(machine.config.groups).name
+    command = rng.choice(
+        [
+            Command(CommandVerb.MOVE, rng.choice(machine.peers).name, group),
+            Command(CommandVerb.STANDBY, machine.name),
+            Command(CommandVerb.STOP, group=group),
+            Command(CommandVerb.MAINTENANCE_ON, group=group),
+        ]
+    )
+    if machine.daemon is None or not is_responsive(machine):
+        return
+    engine = machine.daemon.engine
+    changes = record_changes(engine.state, engine.plan(machine.now, command), machine.now)
+
+    def restore() -> None:
+        console = _draw_console(machine, rng)
+        if console.daemon is not None and is_responsive(console):
+            refusal = console.daemon.run_command(Command(CommandVerb.UNDO, restore=changes))
+            machine.world.checker.count("undo refused" if refusal else "undo accepted")
+
+    if changes and not machine.daemon.run_command(command):
+        _repair_later(machine.world, rng, restore)
+
+
 def reload(machine: SimMachine, rng: RandomStream) -> None:
     for other in rng.choice([[machine], machine.world.machines]):
         other.hot_restart(other.config)
@@ -372,6 +400,7 @@ OPERATIONS: dict[Action, float] = {
     restart: 2.0,
     cleanup: 1.0,
     maintenance: 4.0,
+    undo: 2.0,
     reload: 3.0,
     from_catalog("shutdown"): 2.5,
     from_catalog("reboot"): 2.0,

@@ -14,6 +14,7 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from tests.sim.scenarios import actions, recovery
 from tests.sim.scenarios.actions import Action, from_catalog
+from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -38,6 +39,7 @@ TRIGGERS: dict[Action, float] = {
     actions.restart: 2.5,
     actions.crash_service: 3.5,
     actions.maintenance: 1.0,
+    actions.undo: 1.0,
     actions.leave: 1.0,
     actions.blackout: 1.5,
     actions.restart_cluster: 0.5,
@@ -115,8 +117,12 @@ def perform_drill(world: SimWorld, rng: RandomStream, edit: Action | None = None
     owner = find_owner(world, group)
     if rng.chance(0.55):
         name = rng.weighted_choice([(name, weight) for name, (_, weight) in IMPAIRMENTS.items()])
-        impair(rng.choice([[owner], [owner], [rng.choice(owner.peers)], world.machines]), group, name, rng)
-    if rng.chance(0.7 if len(owner.config.groups) >= actions.MANY_GROUPS else 0.2):  # a peer then misses the transition
+        behavior, _ = IMPAIRMENTS[name]
+        affects_start = "start" in behavior.failing | behavior.hanging
+        exposed = owner.peers if affects_start else [owner]  # where a handover would need the impaired operation
+        impair(rng.choice([exposed, [owner], [rng.choice(owner.peers)], world.machines]), group, name, rng)
+    is_degraded = world.swarm.enables("degraded", 0.25) or len(owner.config.groups) >= actions.MANY_GROUPS
+    if rng.chance(0.8 if is_degraded else 0.2):  # a peer then misses the transition
         absence = rng.choice((actions.leave, from_catalog("power"), actions.standby, from_catalog("firewall")))
         actions.perform(absence, rng.choice(owner.peers), rng)
         world.run(rng.uniform(0, 4))
@@ -137,9 +143,25 @@ def perform_drill(world: SimWorld, rng: RandomStream, edit: Action | None = None
             _await_transition(world, rng)
         target = owner if owner.pulse is not None and rng.chance(0.4) else actions.draw_target(world, rng)
         actions.perform(rng.weighted_choice(list(interruptions.items())), target, rng)
+        if world.swarm.enables("unstable-daemons", 0.25):
+            actions.perform(from_catalog("kill-daemon"), target, rng)
     recovery.await_quiet(world)
+    if not recovery.is_all_served(world) and rng.chance(0.6):
+        _replace_daemons(world, rng)
     if rng.chance(0.5) and world.run_repairs():  # the nodes return, but their agents are still impaired
         recovery.await_quiet(world)
+    recovery.await_service(world)
+
+
+def _replace_daemons(world: SimWorld, rng: RandomStream) -> None:
+    """Make new daemons find the state in which the cluster has come to rest, possibly with repaired agents."""
+    recovery.await_service(world)
+    repairs_agents = rng.chance(0.5)
+    for machine in world.machines:
+        if repairs_agents:
+            faults.repair_agents(machine)
+        actions.perform(from_catalog("kill-daemon"), machine, rng)
+    recovery.await_quiet(world)
     recovery.await_service(world)
 
 

@@ -6,6 +6,7 @@ each of which everything is repaired, and each group must run on exactly one nod
 - The healthy cluster gets steps of `routine` administration.
 - A few kinds of `actions` are repeated. Before the repair, the cluster must serve what it still can.
 - One of the `drills` interrupts a transition.
+- One fault recurs on one server, until the limits on restarts and failbacks take effect.
 - A service is broken on every server. The nodes must not fence or reset each other without end.
 - One server has a lasting fault, and the others must serve in its place. Up to three short faults hit the nodes at
   about the same time. This finds a failover that never happens, which a repair would hide. The survivors must
@@ -19,6 +20,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from hbcore.engine.groups.failback import MAX_FAILBACKS
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from tests.sim.scenarios import actions, drills, recovery, routine, shapes
@@ -44,6 +46,7 @@ from tests.support.sim.swarm import Swarm, feature_name
 TOPOLOGIES = {(2, 0): 12.0, (3, 1): 4.0, (3, 0): 5.0, (4, 0): 0.5, (5, 1): 0.3}  # (nodes, witnesses): weight
 SHORT_FAULTS = ("power", "kill-daemon", "kill-pulse", "shutdown", "freeze", "hang", "firewall")
 BOOT_LIMIT_S = 20
+FAILBACK_LIMIT_S = 40
 CYCLE_LIMIT_S = 200
 CYCLE_QUIET_S = 25  # longer than any wait for a watchdog or a fence
 FAILOVER_LIMIT_S = 240  # it covers the wait for an agent's update
@@ -84,6 +87,8 @@ def _build_world(seed: int, swarm: Swarm) -> SimWorld:
             for resource in group.resources:
                 behavior = AgentBehavior(rng.duration_ns(10, 600), rng.duration_ns(10, 900))
                 machine.agents[group.name, resource.name] = behavior
+                if swarm.enables("slow-monitors", 0.3):
+                    machine.status_delays_ns[group.name, resource.name] = rng.duration_ns(0, rng.choice((50, 900)))
     if swarm.enables("started-by-hand", 0.1) and not actions.has_protection_gaps(config):
         _start_by_hand(world, rng)
     return world
@@ -95,6 +100,42 @@ def _start_by_hand(world: SimWorld, rng: RandomStream) -> None:
     for group in world.config.groups:
         if group.exclusive and not group.related_groups:
             kernel.services |= {(group.name, one.name) for one in group.resources if one.is_monitored}
+
+
+def _enable_at_boot(world: SimWorld, rng: RandomStream) -> None:
+    """Leave one service of each exclusive group enabled in the init system, if another remains to judge S1 by."""
+    for group in world.config.groups:
+        services = [one.name for one in group.resources if one.is_monitored and one.is_service]
+        if group.exclusive and len(services) > 1:
+            world.enabled_services.add((group.name, rng.choice(services)))
+
+
+def _displace_groups(world: SimWorld, rng: RandomStream) -> None:
+    """Drain a server, so that its groups begin the episodes away from their preferred node."""
+    _require_recovery(world)
+    owner = drills.find_owner(world, rng.choice(world.config.groups))
+    actions.perform(actions.standby, owner, rng)
+    recovery.await_quiet(world)
+    _require_recovery(world)
+
+
+def _repeat_fault(world: SimWorld, rng: RandomStream) -> None:
+    """Crash a service each time that it has restarted or, with failback, its server each time that it has returned."""
+    group = rng.choice(world.config.groups)
+    victim = drills.find_owner(world, group)
+    has_failback = world.config.has_auto_failback(group)
+    for _ in range(MAX_FAILBACKS + 1):
+        if has_failback:
+            victim.power_off()
+        else:
+            actions.perform(actions.crash_service, victim, rng)
+        recovery.run_until(world, partial(recovery.is_all_served, world), BOOT_LIMIT_S)
+        recovery.repair(world)
+        recovery.await_service(world)
+        limit_s = FAILBACK_LIMIT_S if has_failback else 1
+        if not recovery.run_until(world, partial(is_serving, victim, group), limit_s):
+            break
+    recovery.await_service(world)
 
 
 def _operate(world: SimWorld, rng: RandomStream, episode: int) -> None:
@@ -217,8 +258,10 @@ def _unstoppable_database(machine: SimMachine, rng: RandomStream) -> Sequence[Gr
     agent = rng.choice([AgentBehavior(failing=stop), AgentBehavior(hanging=stop)])
     agent.closes_first = rng.chance(0.5)
     machine.agents[key] = agent
-    if rng.chance(0.25):
-        actions.crash_service(machine, rng)
+    if rng.chance(0.4):
+        if rng.chance(0.7):  # a restart in place would end the outage
+            agent.failing |= {"start"}
+        machine.kernel.services.discard(key)
         return []
     if rng.chance(0.25):
         machine.can_boot = False
@@ -354,6 +397,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
         actions.wait(world, rng)
     else:
         recovery.run_until(world, lambda: recovery.is_all_served(world), BOOT_LIMIT_S)
+    if not world.config.auto_failback and swarm.enables("displaced-groups", 0.4):
+        _displace_groups(world, rng)
+    if not actions.has_protection_gaps(world.config) and swarm.enables("enabled-at-boot", 0.25):
+        _enable_at_boot(world, rng)
     for episode in range(1, 4):
         if world.checker.violations:
             break
@@ -362,6 +409,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
             (_fail_for_good, 5.0),
             (partial(_operate, episode=episode), 3.0),
             (_fail_everywhere, 1.0),
+            (_repeat_fault, 1.5),
         ]
         rng.weighted_choice(episodes[:1] if actions.has_protection_gaps(world.config) else episodes)(world, rng)
         _require_recovery(world)

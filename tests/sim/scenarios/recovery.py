@@ -51,14 +51,14 @@ def await_quiet(world: SimWorld, quiet_s: int = 6, limit_s: int = QUIET_LIMIT_S)
 
 
 def await_service(world: SimWorld) -> None:
-    """Leave the cluster alone while it could serve a group that is down, or reports OK without it.
+    """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
     L1 needs about a minute to convict, and a repair or a command in that time would free a cluster that is stuck.
     """
-    assert world.checker.strict is not None
-    liveness = world.checker.strict.liveness
+    strict = world.checker.strict
+    assert strict is not None
     run_until(world, lambda: is_all_served(world), CONTACT_S)
-    run_until(world, lambda: not liveness.is_waiting, OUTAGE_LIMIT_S)
+    run_until(world, lambda: not strict.is_waiting, OUTAGE_LIMIT_S)
     run_until(world, lambda: not is_outage_unreported(world), FALSE_OK_LIMIT_S)
 
 

@@ -434,7 +434,8 @@ class SimDaemon:
         elif machine.is_io_blocked(key):
             self._schedule(TICK_NS, partial(self.run_script, run, waited_ns + TICK_NS))
         elif run.operation == "status":
-            self._schedule_result(agent.status_ns, run, self._read_status(agent, key), agent.status_ns)
+            duration_ns = agent.status_ns + machine.status_delays_ns.get(key, 0)
+            self._schedule_result(duration_ns, run, self._read_status(agent, key), duration_ns)
         elif run.not_after_ns and machine.now - waited_ns > run.not_after_ns:
             self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.LATE)
         else:

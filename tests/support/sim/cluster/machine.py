@@ -65,6 +65,7 @@ class SimMachine:
         pulse_suspended: Only pulse is stopped.
         restart_pending: Pulse has ended and is about to be replaced.
         missing_agents: The `Resource.kind` of each agent that is not installed, whichever group uses it.
+        status_delays_ns: By service, how much longer than its agent's `status_ns` a status takes.
         failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
         checker_down: The checker process produces no results.
         lacks_sbd: Its fence device is fence_sbd, which reports success although sbd is not running.
@@ -90,6 +91,7 @@ class SimMachine:
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
         self.missing_agents: set[str] = set()
+        self.status_delays_ns: dict[tuple[str, str], int] = {}
         self.failing_checks: set[str] = set()
         self.checker_down = False
         self.lacks_sbd = False
@@ -188,6 +190,8 @@ class SimMachine:
         self.paused = False
         self.frozen = False
         self._boot_id += 1
+        if self.name in self.config.resource_nodes:
+            self.kernel.services |= self.world.enabled_services
         self.start_hbcored()
 
     def power_off(self) -> None:

@@ -110,6 +110,7 @@ class SimWorld:
         self.on_effects: Callable[[str, list[Effect]], None] | None = None  # receives the node and effects of each step
         # By resource name, the key in `SimKernel.services` of a service that is the same in any group that has it.
         self.shared_services: dict[str, tuple[str, str]] = {}
+        self.enabled_services: set[tuple[str, str]] = set()  # the init system of each server starts these at boot
         self.first_stored: dict[int, StoredState] = {}  # each machine's first write, used as a stale backup
         self._repairs: list[Callable[[], None]] = []
         self._timers = TimerQueue()
@@ -271,7 +272,7 @@ class SimWorld:
         """True if the group is really active on the machine, which must be powered on and not paused.
 
         A group is active if one of its addresses responds. A group that is exclusive or has no address is also active
-        if any of its services runs.
+        if any of its services runs, other than the `enabled_services`, whose start the cluster cannot prevent.
         """
         if not machine.powered or machine.paused:
             return False
@@ -280,7 +281,7 @@ class SimWorld:
             return True
         if self.can_be_gated[group]:
             return False
-        return any(owner == group for owner, _ in kernel.services)
+        return any(owner == group for owner, _ in kernel.services - self.enabled_services)
 
     def has_resources(self, machine: SimMachine, group: str) -> bool:
         """True if an address or service of the group is present on the machine, whether or not it responds."""

@@ -20,6 +20,8 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
     I   After every step, a group's phase, ownership, lease, resource states and flags agree (see `group_state`).
     A   An address answers on at most one node, in any group or version (see `addresses`).
     P   A group that the operator has stopped does not start, nor does any on a node in standby (see `commands`).
+    C   A failed move is not repeated, and no maintenance ends without a probe of each server (see `outcomes`).
+    W   An owner monitors its running services (see `monitoring`).
     F   Every automatic fence and every watchdog reset has a cause (see `fences`).
     L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
     L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).

@@ -51,6 +51,7 @@ class NodeHistory:
         operations: That daemon's operations in progress, by ID.
         hanging: The IDs of its operations that run until their timeout, even if the agent is repaired meanwhile.
         failures: By group, how many operations have failed since the machine booted.
+        found_dead: The (group, resource) pairs whose latest operation is a monitor that began while they were down.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
         failed_stop_ns: When `failed_stops` was last not empty.
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
@@ -64,6 +65,7 @@ class NodeHistory:
     operations: dict[int, RunOperation] = field(default_factory=dict)
     hanging: set[int] = field(default_factory=set)
     failures: Counter[str] = field(default_factory=Counter)
+    found_dead: set[tuple[str, str]] = field(default_factory=set)
     failed_stops: set[tuple[str, str]] = field(default_factory=set)
     failed_stop_ns: int = 0
     troubled_ns: int = 0
@@ -121,6 +123,7 @@ class WorldHistory:
         self.transitions = 0  # the starts and stops of services so far
         self.service_stops: Counter[str] = Counter()  # of running services, by group
         self._fences: list[_Fence] = []
+        self.ever_failed: set[SimMachine] = set()  # the machines that have had `failures`, even before a reboot
 
     def on_new_daemon(self, machine: SimMachine) -> None:
         assert machine.pulse is not None
@@ -145,6 +148,10 @@ class WorldHistory:
         service = self.world.shared_services.get(run.resource.name, (run.group, run.resource.name))
         if run.operation == "stop" and run.resource.is_service and service in machine.kernel.services:
             self.service_stops[run.group] += 1
+        if run.interval_ns and service not in machine.kernel.services:
+            node.found_dead.add((run.group, run.resource.name))
+        else:
+            node.found_dead.discard((run.group, run.resource.name))
         if run.operation in machine.find_agent(run.group, run.resource).hanging:
             node.hanging.add(run.op)
 
@@ -152,6 +159,8 @@ class WorldHistory:
         for event in events:
             if type(event) is OperationFinished:
                 self.nodes[machine].record_result(event)
+                if self.nodes[machine].failures:
+                    self.ever_failed.add(machine)
             elif type(event) is FenceFinished:
                 for fence in self._fences:
                     if fence.engine is machine.engine and fence.target.name == event.node:

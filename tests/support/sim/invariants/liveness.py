@@ -50,6 +50,9 @@ class LivenessChecker:
 
     def can_run(self, machine: SimMachine, group: GroupDef) -> bool:
         """True if neither the machine's own condition, nor a command or constraint, keeps the group from it."""
+        return self._is_fit(machine, group) and _meets_constraints(machine, group)
+
+    def _is_fit(self, machine: SimMachine, group: GroupDef) -> bool:
         if machine.name not in group.prefer or not is_responsive(machine) or not _is_connected(machine):
             return False
         may_apply = self._commands.may_apply
@@ -61,7 +64,6 @@ class LivenessChecker:
             or self._history.has_unresolved_fence(machine)
             or self._history.nodes[machine].has_failed_stop(group.name)
             or not _is_equipped(machine, group)
-            or not _meets_constraints(machine, group)
         )
 
     def should_take_over(self, machine: SimMachine, group: GroupDef) -> bool:
@@ -112,6 +114,25 @@ class LivenessChecker:
             return candidates if 2 * len(live) > len(members) else []
         return [machine for machine in candidates if not self._must_await_peer(machine, group)]
 
+    def _list_fencers(self, config: ClusterConfig, group: GroupDef) -> list[SimMachine]:
+        """Return the machines that could serve an exclusive group by fencing a node on which its stop has failed.
+
+        The list is empty unless the rest of the cluster is healthy, and could take over all groups.
+        """
+        history = self._history
+        stuck = next((machine for machine, node in history.nodes.items() if node.has_failed_stop(group.name)), None)
+        if stuck is None or not group.exclusive or not _can_be_fenced(stuck, config):
+            return []
+        if any(one.takeover_delay_ns or one.never_with for one in config.groups):
+            return []
+        if not all(history.has_synchronized(*pair) for pair in combinations_with_replacement(history.nodes, 2)):
+            return []
+        if any(one.config.version != config.version or not has_working_disk(one) for one in history.nodes):
+            return []
+        servers = [peer for peer in stuck.peers if peer.name in config.resource_nodes]
+        is_healthy = all(self._is_fit(server, one) for server in servers for one in config.groups)
+        return servers if is_healthy and history.ever_failed.isdisjoint(servers) else []
+
     def _may_obstruct(self, machine: SimMachine, config: ClusterConfig, group: GroupDef) -> bool:
         """True if the machine may be unable to vote, or to show that it does not run the group."""
         if not has_working_disk(machine) or self._history.nodes[machine].failed_stops:
@@ -138,7 +159,7 @@ class LivenessChecker:
             if group.drbd_resources or any(is_serving(machine, group) for machine in machines):
                 continue  # D5 judges the groups with DRBD
             is_busy = any(node.operations for node in nodes.values())
-            for machine in self.list_candidates(newest, group):
+            for machine in self.list_candidates(newest, group) or self._list_fencers(newest, group):
                 wait = self._waits[machine, group.name] = previous.get((machine, group.name)) or _Wait()
                 wait.limit_ns = max(wait.limit_ns, self._limit_ns(machine, group))
                 if not is_busy:

@@ -1,7 +1,7 @@
 """Check invariant O: a service starts after its predecessors, and with a record (docs/decisions/0045).
 
 The check uses what really runs on the machine, not what the engine believes. A predecessor may have died unnoticed, so
-its absence counts only if the cluster has stopped it.
+its absence counts only if the cluster has stopped it or, in random runs, has begun a monitor since its death.
 
 A group that is reported as stopped may start on a peer. It must therefore have no resource that may be running.
 
@@ -22,6 +22,7 @@ from hbcore.model.heartbeat import GroupRunState
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.invariants.history import WorldHistory
 
 
 class StartOrderChecker:
@@ -103,6 +104,16 @@ def find_running_successor(machine: SimMachine, stop: RunOperation) -> str:
     later = {one.name for one in resources[resources.index(stop.resource) + 1 :] if one.is_service}
     running = (entry.name for entry in record.resources if _is_running(machine, stop.group, entry.name))
     return next((name for name in running if name in later), "")
+
+
+def find_lost_predecessor(history: WorldHistory, machine: SimMachine, start: RunOperation) -> str:
+    """Return a dead service that precedes the one being started, and whose monitor could have shown that, or ""."""
+    record = machine.kernel.records.get(start.group)
+    if record is None or not start.resource.is_service or start.resource not in record.definition.resources:
+        return ""
+    resources = record.definition.resources
+    earlier = (one.name for one in resources[: resources.index(start.resource)] if one.is_service)
+    return next((name for name in earlier if (start.group, name) in history.nodes[machine].found_dead), "")
 
 
 def _iter_primaries(engine: Engine, name: str) -> Iterator[GroupDef]:

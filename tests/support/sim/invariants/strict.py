@@ -1,4 +1,4 @@
-"""The checks that every random run adds: I, A, P, F, L5, and L1 for clusters of any size.
+"""The checks that every random run adds: I, A, P, C, F, W, L5, and L1 for clusters of any size.
 
 They assume that only faults and commands act on the cluster. A test that edits an engine's state would trip them.
 """
@@ -20,7 +20,9 @@ from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory
 from tests.support.sim.invariants.livelock import LivelockChecker
 from tests.support.sim.invariants.liveness import LivenessChecker
-from tests.support.sim.invariants.start_order import find_running_successor
+from tests.support.sim.invariants.start_order import find_lost_predecessor, find_running_successor
+from tests.support.sim.invariants.monitoring import MonitoringChecker
+from tests.support.sim.invariants.outcomes import OutcomeChecker
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -40,7 +42,14 @@ class StrictChecks:
         self.fences = FenceChecker(self.history, self.commands)
         self._livelock = LivelockChecker(self.history, self._report)
         self.liveness = LivenessChecker(self.history, self.commands, self._report)
+        self.monitoring = MonitoringChecker(self.history, self._report)
+        self.outcomes = OutcomeChecker(self.history, self._report)
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
+
+    @property
+    def is_waiting(self) -> bool:
+        """True if a check needs the cluster to be left alone before it can give its verdict."""
+        return self.liveness.is_waiting or self.monitoring.is_waiting or self.outcomes.is_waiting
 
     def _report(self, invariant: str, group: str, text: str) -> None:
         if (invariant, group, text) not in self._reported:
@@ -52,18 +61,21 @@ class StrictChecks:
         self.commands.sample()
         self._livelock.sample()
         self.liveness.sample()
+        self.monitoring.sample()
         self.addresses.check()
         self.history.world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         self.commands.on_command(machine, command)
         self._livelock.on_command()
+        self.outcomes.on_command(machine, command)
 
     def on_step(self, machine: SimMachine, engine: Engine, events: Sequence[Event], effects: list[Effect]) -> None:
         if self.history.nodes[machine].engine is not engine:
             self.history.on_new_daemon(machine)
             self.commands.on_new_daemon(machine)
             self.fences.on_new_daemon(machine)
+            self.outcomes.on_new_daemon(machine)
             self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
         self.history.on_events(machine, events)
         self._livelock.on_step(machine)
@@ -77,6 +89,9 @@ class StrictChecks:
         if type(effect) is RunOperation:
             self.history.on_operation(machine, effect)
             self._livelock.on_operation(machine, effect)
+            self.monitoring.on_operation(machine, effect.group)
+            if effect.operation == "start" and (lost := find_lost_predecessor(self.history, machine, effect)):
+                self._report("O", effect.group, f"{machine.name} started {effect.resource.name} without {lost}")
             if effect.operation == "start" and self.commands.forbids_start(machine, effect.group):
                 self._report("P", effect.group, f"{machine.name} started {effect.resource.name} against a command")
             if effect.operation == "stop" and (later := find_running_successor(machine, effect)):
@@ -87,6 +102,7 @@ class StrictChecks:
             self._leases[machine] = {lease.group for lease in effect.held}
         elif type(effect) is FenceNode and not effect.status_only:
             self.history.on_fence(machine, effect)
+            self.outcomes.on_fence(effect.node)
         elif type(effect) is Shutdown and effect.clean:
             self.fences.on_clean_shutdown(machine)
         elif type(effect) is LogEvent and effect.code in list(FenceCause):
@@ -94,6 +110,8 @@ class StrictChecks:
                 self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
         elif type(effect) is LogEvent and effect.code == "stop-blocked":
             self._check_block(machine, effect.about)
+        elif type(effect) is LogEvent:
+            self.outcomes.on_log_event(machine, effect)
 
     def _check_block(self, machine: SimMachine, group: str) -> None:
         """Report a needless block, which the cleanup by a scenario's operator would hide."""
