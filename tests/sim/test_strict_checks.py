@@ -11,12 +11,12 @@ from hbcore.engine import controller, idle_groups
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, StartEvidence
-from hbcore.engine.policy import delayed_takeover, eligibility
+from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
+from hbcore.engine.policy import delayed_takeover, eligibility, fencing, maintenance
 from hbcore.engine.state import EngineState
-from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
+from hbcore.model.config import MS, SECOND, ClusterConfig, Resource, Timing
 from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
-from hbcore.model.events import Tick
+from hbcore.model.events import OperationOutcome, Tick
 from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch
@@ -24,7 +24,7 @@ from tests.sim.scenarios.lifecycle_scenario import GROUP_CHECK
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_ping_node, with_takeover_delay
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
 from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.livelock import MAX_STEPS_PER_SAMPLE, LivelockError
 from tests.support.sim.invariants.majority import MajorityChecker
@@ -273,3 +273,53 @@ def test_failed_start_after_a_blackout(monkeypatch: pytest.MonkeyPatch, is_broke
         machine.power_off()
         machine.boot()
     assert run(world, 4) == expected
+
+
+# -- C, O, W, and L1 after a failed stop -------------------------------------------------------------------------------
+
+
+def test_repeated_failed_move(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    monkeypatch.setattr(controller, "_conclude_move", lambda *_: None)
+    world.machines[1].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    assert world.machines[0].run_command("group-move", "node2", WEB) == ""
+    assert run(world, 15) == {"C"}
+
+
+def test_maintenance_that_ends_without_a_probe(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    monkeypatch.setattr(maintenance, "find_exit_obstacle", lambda *_: ("", []))
+    world.machines[1].request_shutdown()
+    for verb in ("maintenance-on", "maintenance-off"):
+        assert run(world, 2) == set()
+        assert world.machines[0].run_command(verb) == ""
+    assert run(world, 2) == {"C"}
+
+
+def test_start_after_an_ignored_monitor(monkeypatch: pytest.MonkeyPatch) -> None:
+    (group,) = PAIR.groups
+    group = replace(group, resources=(*group.resources, Resource("app", "script", "app")))
+    world = start(replace(PAIR, groups=(group,)))
+    interpret = ResourceState.interpret
+
+    def overlook_httpd(entry: ResourceState, now_ns: int, outcome: OperationOutcome) -> OperationOutcome:
+        return interpret(entry, now_ns, OperationOutcome.RUNNING if entry.resource.name == "httpd" else outcome)
+
+    monkeypatch.setattr(ResourceState, "interpret", overlook_httpd)
+    world.machines[0].kill_services()
+    assert run(world, 12) == {"O"}
+
+
+def test_group_that_is_never_adopted(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start()
+    monkeypatch.setattr(controller, "_start", lambda *_: None)
+    world.machines[0].kill_daemon()
+    assert run(world, 25) == {"W"}
+
+
+def test_failed_stop_without_a_fence(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(with_fence_devices(replace(PAIR, groups=(replace(PAIR.groups[0], exclusive=True),))))
+    monkeypatch.setattr(fencing, "_find_cause", lambda *_: None)
+    world.machines[0].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start", "stop"}))
+    world.machines[0].kill_services()
+    assert run(world, 100) == {"L1"}

@@ -20,9 +20,9 @@ from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory
 from tests.support.sim.invariants.livelock import LivelockChecker
 from tests.support.sim.invariants.liveness import LivenessChecker
-from tests.support.sim.invariants.start_order import find_lost_predecessor, find_running_successor
 from tests.support.sim.invariants.monitoring import MonitoringChecker
 from tests.support.sim.invariants.outcomes import OutcomeChecker
+from tests.support.sim.invariants.start_order import find_lost_predecessor, find_running_successor
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
