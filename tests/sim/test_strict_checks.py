@@ -288,7 +288,7 @@ def test_repeated_failed_move(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_maintenance_that_ends_without_a_probe(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start()
-    monkeypatch.setattr(maintenance, "find_exit_obstacle", lambda *_: ("", []))
+    monkeypatch.setattr(maintenance, "_list_powered_servers", lambda *_: [])
     world.machines[1].request_shutdown()
     for verb in ("maintenance-on", "maintenance-off"):
         assert run(world, 2) == set()

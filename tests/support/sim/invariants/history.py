@@ -51,7 +51,7 @@ class NodeHistory:
         operations: That daemon's operations in progress, by ID.
         hanging: The IDs of its operations that run until their timeout, even if the agent is repaired meanwhile.
         failures: By group, how many operations have failed since the machine booted.
-        found_dead: The (group, resource) pairs whose latest operation is a monitor that began while they were down.
+        found_dead: The (group, resource) pairs whose latest operation is a working monitor, begun after their death.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
         failed_stop_ns: When `failed_stops` was last not empty.
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
@@ -148,11 +148,13 @@ class WorldHistory:
         service = self.world.shared_services.get(run.resource.name, (run.group, run.resource.name))
         if run.operation == "stop" and run.resource.is_service and service in machine.kernel.services:
             self.service_stops[run.group] += 1
-        if run.interval_ns and service not in machine.kernel.services:
+        agent = machine.find_agent(run.group, run.resource)
+        has_status = not (agent.is_missing or agent.fixed_status or "status" in agent.failing | agent.hanging)
+        if run.interval_ns and has_status and service not in machine.kernel.services:
             node.found_dead.add((run.group, run.resource.name))
         else:
             node.found_dead.discard((run.group, run.resource.name))
-        if run.operation in machine.find_agent(run.group, run.resource).hanging:
+        if run.operation in agent.hanging:
             node.hanging.add(run.op)
 
     def on_events(self, machine: SimMachine, events: Sequence[Event]) -> None:

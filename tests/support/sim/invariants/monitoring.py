@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import SECOND
 from tests.support.sim.invariants.history import WorldHistory, has_working_disk, is_responsive
+from tests.support.sim.invariants.liveness import is_serving
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -52,11 +54,9 @@ class MonitoringChecker:
         # A group may have to wait for the stop of another.
         if node.is_in_transition or any(group.phase is GroupPhase.BLOCKED for group in groups.values()):
             return
-        is_alone = _is_survivor_of_pair(machine)
         shared = machine.world.shared_services
         for name, group in groups.items():
-            is_entitled = group.ownership.verified or (group.is_owner and is_alone)
-            if not is_entitled or node.is_busy(name):
+            if node.is_busy(name) or not self._is_free_to_act(machine, group):
                 continue
             intervals_ns = [
                 one.policy.monitor_ns
@@ -65,6 +65,19 @@ class MonitoringChecker:
             ]
             if intervals_ns:
                 yield name, max(intervals_ns)
+
+    def _is_free_to_act(self, machine: SimMachine, group: Group) -> bool:
+        """True if the machine owns the group, and need not wait for an agent, a check, a peer or another group."""
+        definition = group.definition
+        if not group.is_owner or group.name not in machine.kernel.records:
+            return False
+        if machine.lacks_agent(definition) or machine.checker_down:
+            return False
+        if group.ownership.verified and is_serving(machine, definition):
+            return True
+        if definition.related_groups or definition.drbd_resources or self._history.has_unresolved_fence():
+            return False
+        return _is_survivor_of_pair(machine) and self._history.nodes[machine].met.issuperset(machine.config.nodes)
 
 
 def _is_survivor_of_pair(machine: SimMachine) -> bool:

@@ -113,7 +113,8 @@ def find_lost_predecessor(history: WorldHistory, machine: SimMachine, start: Run
         return ""
     resources = record.definition.resources
     earlier = (one.name for one in resources[: resources.index(start.resource)] if one.is_service)
-    return next((name for name in earlier if (start.group, name) in history.nodes[machine].found_dead), "")
+    dead = (name for name in earlier if not _is_running(machine, start.group, name))
+    return next((name for name in dead if (start.group, name) in history.nodes[machine].found_dead), "")
 
 
 def _iter_primaries(engine: Engine, name: str) -> Iterator[GroupDef]:
