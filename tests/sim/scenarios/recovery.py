@@ -92,6 +92,8 @@ def end_overrides(world: SimWorld) -> bool:
                 is_done = False
                 if not maintenance.ending:
                     machine.run_command(CommandVerb.MAINTENANCE_OFF)
+                elif sum(world.has_resources(one, name) for one in world.machines) > 1:  # it prevents the end
+                    machine.kernel.services -= {key for key in world.enabled_services if key[0] == name}
             if not state.is_enabled(name):
                 is_done = False
                 if not world.active_nodes(name) and not any(other.is_enabled(name) for other in states.values()):
