@@ -13,6 +13,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
 from hbcore.engine.policy import delayed_takeover, eligibility, fencing, maintenance
+from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
+from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Resource, Timing
 from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
@@ -21,10 +23,18 @@ from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch
 from tests.sim.scenarios.lifecycle_scenario import GROUP_CHECK
+from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
+from tests.support.sim.configs import (
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_takeover_delay,
+    with_watchdog,
+)
+from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.group_state import iter_contradictions
 from tests.support.sim.invariants.livelock import MAX_STEPS_PER_SAMPLE, LivelockError
 from tests.support.sim.invariants.majority import MajorityChecker
@@ -228,6 +238,40 @@ def test_blocker_does_not_excuse_an_unhealthy_owner(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(eligibility, "_peer_blockers", lambda *_: [Blocker.PEER_NOT_READY])
     world.machines[0].failing_checks.add(GROUP_CHECK.name)
     assert run(world, 4) == {"L4"}
+
+
+# -- B and F -----------------------------------------------------------------------------------------------------------
+
+
+def test_lease_that_the_peers_would_not_wait_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(build_cluster(3))
+    monkeypatch.setattr(AdvertisedTimers, "announce", lambda *_: None)
+    assert world.machines[0].hot_restart(replace(world.config, timing=replace(TIMING, deadtime_ns=3 * SECOND))) == ""
+    assert run(world, 1) == {"B"}
+
+
+def test_confirmation_that_is_older_than_a_heartbeat() -> None:
+    world = start()
+    owner, peer = world.machines
+    peer.power_off()
+    assert run(world, 2) == set()
+    get_state(owner).peer.confirm_off(world.started_ns, by_device=True)
+    assert run(world, 1) == {"B"}
+
+
+def test_nodes_that_fence_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)))
+    monkeypatch.setattr(fencing, "_wins_by_count", lambda *_: True)
+    faults.inject(world, FaultSpec(0, "all-heartbeats"))
+    assert run(world, 7) == {"F"}
+
+
+def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(with_watchdog(PAIR))
+    standby = world.machines[1]
+    monkeypatch.setattr(PulseCore, "can_feed_watchdog", lambda core, _: core is not standby.pulse_core)
+    standby.kill_daemon()
+    assert run(world, 11) == {"F"}
 
 
 # -- P and M -----------------------------------------------------------------------------------------------------------

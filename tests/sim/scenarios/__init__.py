@@ -3,7 +3,8 @@
 `scenario_file` runs a handwritten two-node scenario. The others draw a run from a seed, and `registry` lists them:
 `lasting_fault_scenario` for the operation of groups of any shape, `edit_scenario` for the ways to change the
 configuration, `lifecycle_scenario` for a database that is also handled by hand, `replication_scenario` for DRBD,
-`random_cluster` for up to seven nodes, and `membership_scenario` for changes of the node list.
+`degraded_scenario` for failovers among slow or faulty nodes, `random_cluster` for up to seven nodes, and
+`membership_scenario` for changes of the node list.
 
 A `Swarm` limits each run to a few features. Add new faults and commands to `actions`, and kinds of groups to `shapes`.
 `drills` aims actions at one transition, and `routine` checks their exact effect on a healthy cluster.

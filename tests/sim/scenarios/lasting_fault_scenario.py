@@ -112,11 +112,11 @@ def _enable_at_boot(world: SimWorld, rng: RandomStream) -> None:
 
 def _displace_groups(world: SimWorld, rng: RandomStream) -> None:
     """Drain a server, so that its groups begin the episodes away from their preferred node."""
-    _require_recovery(world)
+    require_recovery(world)
     owner = drills.find_owner(world, rng.choice(world.config.groups))
     actions.perform(actions.standby, owner, rng)
     recovery.await_quiet(world)
-    _require_recovery(world)
+    require_recovery(world)
 
 
 def _repeat_fault(world: SimWorld, rng: RandomStream) -> None:
@@ -158,7 +158,7 @@ def _operate(world: SimWorld, rng: RandomStream, episode: int) -> None:
     recovery.await_service(world)
 
 
-def _require_recovery(world: SimWorld) -> None:
+def require_recovery(world: SimWorld) -> None:
     """Repair everything, and require that each group runs on one node, beside its primary, and nothing elsewhere."""
 
     def has_recovered() -> bool:
@@ -389,10 +389,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     for machine in world.machines:
         machine.boot()
     if swarm.enables("routine", 0.15):
-        _require_recovery(world)
+        require_recovery(world)
         for _ in range(3):
             routine.perform_step(world, rng)
-            _require_recovery(world)
+            require_recovery(world)
     elif rng.chance(0.2):
         actions.wait(world, rng)
     else:
@@ -412,5 +412,5 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
             (_repeat_fault, 1.5),
         ]
         rng.weighted_choice(episodes[:1] if actions.has_protection_gaps(world.config) else episodes)(world, rng)
-        _require_recovery(world)
+        require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from hbcore.model.config import SECOND
 from tests.sim.scenarios import (
+    degraded_scenario,
     edit_scenario,
     lasting_fault_scenario,
     lifecycle_scenario,
@@ -47,8 +48,9 @@ def _run_two_nodes(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Sw
 
 
 SCENARIOS = {
-    "lasting": Scenario(54, lasting_fault_scenario.run_seed),
-    "edits": Scenario(30, edit_scenario.run_seed),
+    "lasting": Scenario(46, lasting_fault_scenario.run_seed),
+    "edits": Scenario(23, edit_scenario.run_seed),
+    "degraded": Scenario(15, degraded_scenario.run_seed),
     "lifecycle": Scenario(8, lifecycle_scenario.run_seed),
     "replication": Scenario(3, replication_scenario.run_seed),
     "two-node": Scenario(3, _run_two_nodes),

@@ -221,7 +221,7 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
     sim = MajoritySim(replace(config, timing=timing))
-    monkeypatch.setattr(daemon, "POWER_OFF_DELAY_NS", power_off_ms * MS)
+    sim.world.power_off_delay_ns = power_off_ms * MS
     monkeypatch.setattr(daemon, "POWER_ON_DELAY_NS", power_on_ms * MS)
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)

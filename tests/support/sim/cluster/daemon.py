@@ -292,10 +292,11 @@ class SimDaemon:
             if fence.node in self._canceled_fences or is_unreachable or fence.lacks_sbd:
                 self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
             else:
-                machine.world.schedule(POWER_OFF_DELAY_NS, power_off)  # the device acts even if the sender is lost
+                # The device acts even if the sender is lost.
+                machine.world.schedule(machine.world.power_off_delay_ns, partial(power_off, machine.world.now))
 
-        def power_off() -> None:
-            machine.world.checker.count("powered off by fencing")
+        def power_off(sent_ns: int) -> None:
+            machine.world.checker.on_fenced(machine, target, sent_ns)
             if target.powered and not target.lacks_sbd:
                 target.power_off()
                 machine.world.schedule(

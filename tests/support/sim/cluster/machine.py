@@ -263,6 +263,7 @@ class SimMachine:
         def start_successor() -> None:
             self.restart_pending = False
             self.config = config
+            self.lease = compute_lease_timing(config.timing)
             self.pulse = SimPulse(self, nonce=state.nonce, generation=state.generation)
             self.pulse.started_ns = pulse.started_ns
             self.pulse.core.restore_state(state, self.now)

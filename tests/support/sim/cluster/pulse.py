@@ -242,6 +242,8 @@ class SimPulse:
                     results[renewal] = kernel.update_gate(renewal.group, machine.now, remaining_ns, open_gate=open_gate)
                     if results[renewal] is RenewalResult.DONE:
                         machine.world.checker.on_gate_updated(machine, renewal)
+                        if strict := machine.world.checker.strict:
+                            strict.on_lease_renewed(machine, renewal.group, remaining_ns)
         try:
             return generator.send((results, machine.now))
         except StopIteration as done:

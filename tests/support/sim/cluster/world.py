@@ -16,7 +16,7 @@ from msgspec import Struct, field
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
 from hbcore.model.effects import Effect, LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
-from tests.support.sim.cluster.daemon import SimDaemon
+from tests.support.sim.cluster.daemon import POWER_OFF_DELAY_NS, SimDaemon
 from tests.support.sim.cluster.drbd import SimVolume
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.network import SimNetwork, find_service_interface
@@ -105,6 +105,7 @@ class SimWorld:
             for index, (node_config, drift, offset) in enumerate(per_node)
         ]
         self.fence_devices_fail = False
+        self.power_off_delay_ns = POWER_OFF_DELAY_NS
         self.create_daemon: Callable[..., SimDaemon] = SimDaemon  # a subclass can supply other resource agents
         self.log: list[SimLogEntry] = []
         self.on_effects: Callable[[str, list[Effect]], None] | None = None  # receives the node and effects of each step

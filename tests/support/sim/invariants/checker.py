@@ -22,7 +22,8 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
     P   A group that the operator has stopped does not start, nor does any on a node in standby (see `commands`).
     C   A failed move is not repeated, and no maintenance ends without a probe of each server (see `outcomes`).
     W   An owner monitors its running services (see `monitoring`).
-    F   Every automatic fence and every watchdog reset has a cause (see `fences`).
+    F   Every automatic fence and every watchdog reset has a cause, and no nodes fence each other (see `fences`).
+    B   No lease outlasts the wait of the peers, and no node that was heard again counts as off (see `beliefs`).
     L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
     L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).
 
@@ -378,6 +379,12 @@ class InvariantChecker:
         self.manual_failover.on_command(machine, command)
         if self.strict is not None:
             self.strict.on_command(machine, command)
+
+    def on_fenced(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> None:
+        """Check F when a device executes the command that `fencer` sent at `sent_ns`, in world time."""
+        self.count("powered off by fencing")
+        if self.strict is not None:
+            self.strict.on_fenced(fencer, target, sent_ns)
 
     def on_watchdog_reset(self, machine: SimMachine) -> None:
         self.count("restarted by the watchdog")

@@ -1,6 +1,7 @@
 """Check invariant F: every automatic fence and every watchdog reset has a cause (safety.md 11).
 
 The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to start.
+Two nodes never power each other off.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
+from hbcore.model.commands import Command
 from hbcore.model.timing import WATCHDOG_NS
 from tests.support.sim.invariants.commands import CommandLedger
 from tests.support.sim.invariants.history import WorldHistory, is_responsive
@@ -23,6 +25,18 @@ class FenceChecker:
         self._commands = commands
         self._history = history
         self._observers: dict[SimMachine, list[Engine | None]] = {}  # of each machine's departure, until it is back
+        self._fenced_ns: dict[tuple[SimMachine, SimMachine], int] = {}  # by fencer and target
+        self._has_manual_fence = False
+
+    def on_command(self, command: Command) -> None:
+        self._has_manual_fence |= command.device
+
+    def on_fenced(self, fencer: SimMachine, target: SimMachine) -> None:
+        self._fenced_ns[fencer, target] = fencer.world.now
+
+    def is_mutual(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> bool:
+        """True if the target has powered the fencer off since `sent_ns`. An operator's fence waits for no turn."""
+        return not self._has_manual_fence and self._fenced_ns.get((target, fencer), 0) >= sent_ns
 
     def on_clean_shutdown(self, machine: SimMachine) -> None:
         """Record a departure, unless a peer may miss it or maintenance leaves the groups in an unknown state."""
@@ -45,8 +59,8 @@ class FenceChecker:
         self._observers.pop(machine, None)
 
     def is_reset_justified(self, machine: SimMachine) -> bool:
-        """True if the machine has had a fault since shortly before it last fed its watchdog."""
-        return machine.world.now - self._history.nodes[machine].troubled_ns <= WATCHDOG_NS + machine.lease.grace_ns
+        """True if the machine has had a fault recently. After an earlier one, it had time to feed its watchdog."""
+        return machine.world.now - self._history.nodes[machine].troubled_ns <= WATCHDOG_NS // 2
 
     def find_objection(self, fencer: SimMachine, node: str) -> str:
         """Return why the node must not be fenced, or ""."""

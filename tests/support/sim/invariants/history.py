@@ -15,7 +15,14 @@ from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBL
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.model.config import MS, NEVER, SECOND
 from hbcore.model.effects import FenceNode, RunOperation
-from hbcore.model.events import RUNNING_OUTCOMES, Event, FenceFinished, OperationFinished, OperationOutcome
+from hbcore.model.events import (
+    RUNNING_OUTCOMES,
+    Event,
+    FenceFinished,
+    HeartbeatReceived,
+    OperationFinished,
+    OperationOutcome,
+)
 from hbcore.model.heartbeat import MAX_OVERRIDES
 
 if TYPE_CHECKING:
@@ -57,6 +64,7 @@ class NodeHistory:
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
         met: The peers with which this run of pulse has been in contact, or which the operator has confirmed off.
+        heard_ns: By peer, the arrival of the latest heartbeat that any daemon was given, on the machine's clock.
     """
 
     engine: Engine | None = None
@@ -71,6 +79,7 @@ class NodeHistory:
     troubled_ns: int = 0
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
     met: set[str] = field(default_factory=set)
+    heard_ns: dict[str, int] = field(default_factory=dict)
 
     @property
     def is_in_transition(self) -> bool:
@@ -163,6 +172,8 @@ class WorldHistory:
                 self.nodes[machine].record_result(event)
                 if self.nodes[machine].failures:
                     self.ever_failed.add(machine)
+            elif type(event) is HeartbeatReceived and not event.duplicate:
+                self.nodes[machine].heard_ns[machine.config.name_of(event.heartbeat.header.node)] = event.at_ns
             elif type(event) is FenceFinished:
                 for fence in self._fences:
                     if fence.engine is machine.engine and fence.target.name == event.node:

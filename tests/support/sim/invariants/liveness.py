@@ -85,9 +85,11 @@ class LivenessChecker:
 
     def _must_await_peer(self, machine: SimMachine, group: GroupDef) -> bool:
         """True if this machine of a pair needs a confirmation that its peer is off (docs/decisions/0003, point 44)."""
-        if group.is_gated or self._history.nodes[machine].met.issuperset(machine.config.peers_of(machine.name)):
+        if self._history.nodes[machine].met.issuperset(machine.config.peers_of(machine.name)):
             return False
-        return group.exclusive or not machine.kernel.stored.peer_base_ips
+        if self._world.network.arp_table:  # only a confirmation overrules the replies (docs/decisions/0052)
+            return True
+        return not group.is_gated and (group.exclusive or not machine.kernel.stored.peer_base_ips)
 
     def list_candidates(self, config: ClusterConfig, group: GroupDef) -> list[SimMachine]:
         """Return the machines that could serve a group of the newest version, `config`.
@@ -222,6 +224,8 @@ def _has_left(machine: SimMachine) -> bool:
 
 def _is_connected(machine: SimMachine) -> bool:
     network = machine.world.network
+    if network.ping_down and machine.config.uses_majority:  # quorum proves connectivity (safety.md 12, rule 2)
+        return network.is_on_lan(machine.index)
     return network.can_ping(machine.index) if network.has_ping_node else network.is_on_lan(machine.index)
 
 

@@ -1,4 +1,4 @@
-"""The checks that every random run adds: I, A, P, C, F, W, L5, and L1 for clusters of any size.
+"""The checks that every random run adds: I, A, P, C, F, B, W, L5, and L1 for clusters of any size.
 
 They assume that only faults and commands act on the cluster. A test that edits an engine's state would trip them.
 """
@@ -12,8 +12,9 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.policy.fencing import FenceCause
 from hbcore.model.commands import Command
 from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunOperation, SetLeases, Shutdown
-from hbcore.model.events import Event
+from hbcore.model.events import Event, GroupsAbandoned
 from tests.support.sim.invariants.addresses import AddressChecker
+from tests.support.sim.invariants.beliefs import list_disproved_confirmations, outlasts_wait_of_peers
 from tests.support.sim.invariants.commands import CommandLedger
 from tests.support.sim.invariants.fences import FenceChecker
 from tests.support.sim.invariants.group_state import iter_contradictions
@@ -67,8 +68,18 @@ class StrictChecks:
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         self.commands.on_command(machine, command)
+        self.fences.on_command(command)
         self._livelock.on_command()
         self.outcomes.on_command(machine, command)
+
+    def on_lease_renewed(self, machine: SimMachine, group: str, remaining_ns: int) -> None:
+        if outlasts_wait_of_peers(machine, remaining_ns):
+            self._report("B", group, f"the lease of {machine.name} lasts longer than its peers would wait")
+
+    def on_fenced(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> None:
+        self.fences.on_fenced(fencer, target)
+        if self.fences.is_mutual(fencer, target, sent_ns):
+            self._report("F", "", f"{fencer.name} and {target.name} have fenced each other")
 
     def on_step(self, machine: SimMachine, engine: Engine, events: Sequence[Event], effects: list[Effect]) -> None:
         if self.history.nodes[machine].engine is not engine:
@@ -78,9 +89,13 @@ class StrictChecks:
             self.outcomes.on_new_daemon(machine)
             self._on_effect(machine, engine._last_leases)  # an engine from a snapshot does not repeat them
         self.history.on_events(machine, events)
+        if machine.pulse_core is not None and GroupsAbandoned in map(type, events):  # pulse has dropped leases unasked
+            self._leases[machine] = set(machine.pulse_core.leases.by_group)
         self._livelock.on_step(machine)
         for effect in effects:
             self._on_effect(machine, effect)
+        for node in list_disproved_confirmations(machine, engine):
+            self._report("B", "", f"{machine.name} regards {node} as off, although it has heard it since")
         for group in engine.state.groups.values():
             for text in iter_contradictions(engine.state, group, self._leases[machine]):
                 self._report("I", group.name, f"{machine.name} is in phase {group.phase}, but {text}")
