@@ -318,3 +318,13 @@ def test_delay_expires_if_the_owner_is_heard_but_cannot_receive_an_override() ->
     assert sim.owners() == []
     sim.run(10)
     assert sim.owners() == ["node1"]
+
+
+def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed_start() -> None:
+    sim = start_on_node2("three", DATABASE, MANUAL_TAKEOVER)
+    owner = sim.node(2)
+    owner.agents[DATABASE, "mysqld"] = replace(FAILS_TO_START, status_ns=SECOND)  # it hears its voters while probing
+    owner.power_off()
+    owner.boot()
+    sim.run(8)
+    assert sim.owners(DATABASE) == []

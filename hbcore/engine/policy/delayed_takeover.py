@@ -66,7 +66,9 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
         return True
     if find_awaited_owner(state, group, now_ns) or not _is_backed_by_majority(state, group, now_ns):
         return False
-    if not _has_reserved(state, group, since_s=state.unix_s(group.election.since_ns)):
+    # A vote from the disk has no time. A reservation by an earlier run of hbcored must not count for this election.
+    since_ns = max([group.election.since_ns, *(peer.pulse_started_ns for peer in state.peers.values())])
+    if not _has_reserved(state, group, since_s=state.unix_s(since_ns)):
         reason = RECOVERY if _is_still_reserved(state, group) else ""
         _reserve(state, group, state.node_name, now_ns, reason)
         return False
