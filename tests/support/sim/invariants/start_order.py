@@ -68,7 +68,9 @@ class StartOrderChecker:
                 continue
             for entry in record.resources:
                 is_managed = entry.stage not in (RecordStage.SUSPECTED, RecordStage.FOUND)
-                if is_managed and _is_running(machine, name, entry.name):
+                # For a non-exclusive group, a status that says "stopped" overrules the failed stop.
+                is_hidden = not record.definition.exclusive and (name, entry.name) in machine.kernel.closed_services
+                if is_managed and not is_hidden and _is_running(machine, name, entry.name):
                     text = f"{machine.name} stopped {stop.resource.name} while {entry.name} of {name} was running"
                     self._record_violation("O", stop.group, text)
 
