@@ -328,3 +328,13 @@ def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed
     owner.boot()
     sim.run(8)
     assert sim.owners(DATABASE) == []
+
+
+def test_owner_that_sends_only_arp_gives_way_once_the_takeover_is_approved() -> None:
+    sim = MajoritySim(with_takeover_delay(with_ping_node(build_cluster(2)), MANUAL_TAKEOVER))
+    sim.world.network.output_dropped.add(sim.node(1).index)
+    sim.run(12)
+    assert sim.owners() == ["node1"]
+    assert sim.node(2).run_command("group-start", "", WEB) == ""
+    sim.run(8)
+    assert sim.owners() == ["node2"]

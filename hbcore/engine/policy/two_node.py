@@ -170,12 +170,12 @@ def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     """True if this node sends ARP but no IP traffic, and the peer would take over a non-exclusive group.
 
     A full connection tracking table has that effect. The ARP replies prevent the takeover (row S6). The peer does not
-    receive the release, so it must be able to tell from the addresses alone, and to act without an operator.
+    receive the release, so it must be able to tell from the addresses alone. With a delayed or manual failover, it is
+    not ready until it may take over.
     """
     return (
         not group.exclusive
         and bool(group.definition.addresses)
-        and not group.definition.takeover_delay_ns
         and inputs.peer is PeerState.ONE_WAY
         and inputs.peer_ready
         and inputs.connectivity is Connectivity.FAILED
