@@ -311,9 +311,18 @@ def _needs_confirmation(victim: SimMachine) -> bool:
         return False
     if not config.fencing and not config.watchdog:
         return True
+    if config.uses_majority and _has_booted_deaf(victim):
+        return True
     engines = (peer.engine for peer in victim.peers if peer.engine is not None)
     was_heard = all(engine.state.peers[victim.name].heard_ns for engine in engines)
     return not was_heard and (len(config.nodes) == 2 or not config.fencing)
+
+
+def _has_booted_deaf(machine: SimMachine) -> bool:
+    """True if the node sends heartbeats, but has never received one. docs/guide/limits.md says to power it off."""
+    if machine.engine is None or any(peer.heard_ns for peer in machine.engine.state.peers.values()):
+        return False
+    return machine.world.network.has_heartbeat_path(machine.index, machine.peers[0].index)
 
 
 def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:

@@ -7,12 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
+from hbcore.engine.policy.influence import find_primary
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
+from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.health_observer import is_outage_unreported
 from tests.support.sim.invariants.liveness import is_serving
@@ -109,7 +112,19 @@ def approve_takeovers(world: SimWorld) -> None:
     for machine in world.machines:
         for group in list(machine.engine.state.groups.values()) if machine.engine else ():
             if group.takeover_delayed and group.definition.takeover_delay_ns == MANUAL_TAKEOVER:
-                machine.run_command(CommandVerb.START, group=group.name)
+                refusal = machine.run_command(CommandVerb.START, group=group.name)
+                if refusal == "cannot-move" and group.definition.runs_with:
+                    _fetch_primary(machine, group)
+
+
+def _fetch_primary(machine: SimMachine, group: Group) -> None:
+    """Move the primary of a failed dependent to the machine. With manual failover, it does not leave by itself."""
+    assert machine.engine is not None
+    state = machine.engine.state
+    primary = find_primary(state, group).name
+    report = state.peer_reports(group).get(state.running_node(primary, machine.now))
+    if report is not None and report.failed:
+        machine.run_command(CommandVerb.MOVE, machine.name, primary)
 
 
 def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int = RECOVERY_LIMIT_S) -> None:
