@@ -143,7 +143,7 @@ def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> N
 def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "add", SECOND).code == 0
     assert c.hbctl("node1", "group", "edit", SECOND, "--name", "second", "--local").code == 0
-    until(lambda: "second" in {group["display_name"] for group in c.status("node2")["groups"]}, 40)
+    until(lambda: "second" in {group["title"] for group in c.status("node2")["groups"]}, 40)
     _delete_group(c, SECOND)
 
 
