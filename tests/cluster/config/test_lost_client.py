@@ -47,7 +47,8 @@ until {step} || ! kill -0 $client; do sleep 0.01; done 2> /dev/null
 wait $client
 """
 STEPS = {
-    "started": f"ls {JOBS}/* > /dev/null",
+    # The log exists before the job has detached. A client that is killed in between changes nothing.
+    "started": f"ls {JOBS}/* > /dev/null && pgrep -x hbcore-job > /dev/null",
     "written": "grep -q '{server}:80 gate 0' /etc/ha.d/ldirectord.cf",
     "loading": f"grep -q review-loading {JOBS}/*",
 }
