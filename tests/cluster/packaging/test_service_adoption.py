@@ -185,7 +185,7 @@ def test_hand_edits_secrets_moves_and_foreign_mounts_are_accounted_for(admin: Wo
     for server in servers:
         server.run("sed -i 's/^node1 .*/& worker/' /etc/ha.d/haresources")
     assert "adopt-stop" in [step["code"] for step in run_hbctl(node1, "config apply /etc/ha.d --dry-run")["steps"]]
-    run_hbctl(node1, "config apply /etc/ha.d")
+    run_hbctl(node1, "config apply /etc/ha.d --yes")  # the group becomes exclusive, so it restarts
     assert [server.path("/run/worker").exists() for server in servers] == [True, False]
 
     node1.run("sed -i 's/^node1 \\(.*\\)/node2 \\1 systemd:queue/' /etc/ha.d/haresources")
