@@ -44,7 +44,7 @@ RESOURCE_FAULT_COUNTER = "faults of resources"
 MAX_DURATION_MS = 20_000  # of a fault that ends by itself
 UNTIL_REPAIR_NS = 3600 * SECOND
 FAULTS_WITHOUT_GAPS = ("power", "reboot", "shutdown", "kill-daemon", "kill-pulse", "address", "firewall")
-MANY_GROUPS = 8  # their overrides may not fit into one heartbeat
+MANY_GROUPS = 8  # with this many groups, the overrides may not fit into one heartbeat
 CRASH_EFFECTS = ("persist-state", "write-record", "run-operation", "publish-report")
 
 

@@ -56,7 +56,7 @@ def await_quiet(world: SimWorld, quiet_s: int = 6, limit_s: int = QUIET_LIMIT_S)
 def await_service(world: SimWorld) -> None:
     """Leave the cluster alone while a check awaits its verdict, or a node reports OK although a group is down.
 
-    L1 needs about a minute to convict, and a repair or a command in that time would free a cluster that is stuck.
+    L1 reports a violation only after about a minute. A repair or a command during that time could hide the defect.
     """
     strict = world.checker.strict
     assert strict is not None

@@ -1,6 +1,6 @@
-"""Check invariant B: what a node relies on about its peers is true.
+"""Check invariant B: a node's assumptions about its peers are correct.
 
-A false belief lets a group run twice only if the network fails at that very moment, which a random run seldom does.
+A wrong assumption lets a group run twice only if the network fails at the same time, which is rare in a random run.
 """
 
 from __future__ import annotations
