@@ -155,3 +155,14 @@ def test_outdated_node_votes_for_a_group_that_was_redefined(topology: int) -> No
     cluster.run(2)
     cluster.lose_owner()
     assert cluster.run(25) == ["node2"]
+
+
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_group_without_an_address_starts_if_it_is_added_after_the_peer_has_left(exclusive: bool) -> None:
+    cluster = Cluster(PAIR)
+    cluster.standby.has_tunnel = False
+    cluster.standby.machine.request_shutdown()
+    cluster.run(5)
+    web = build_group(("node2", "node1"), SERVICES["web"][0], exclusive=exclusive)
+    cluster.commit(replace(cluster.config, groups=(*cluster.config.groups, web)))
+    assert cluster.run(10, "web") == ["node1"]

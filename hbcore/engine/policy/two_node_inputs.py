@@ -18,12 +18,12 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
     peer_state = state.peer.state(now_ns)
     # A machine that a device has fenced may be answering again because it has rebooted.
     host_alive = False if off.is_fenced_by_device(state, state.peer) else _is_peer_host_alive(state, group, now_ns)
-    if state.peer.is_departure_stale(now_ns) and not group.is_owner:
-        # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
-        # reply, but runs no resources.
-        peer_state = PeerState.LOST
-        host_alive = host_alive if not group.definition.addresses else False
     peer_report = state.peer.group_report(group.wire_id)
+    if state.peer.is_departure_stale(now_ns) and not group.is_owner:
+        # The peer may have restarted unheard, so it is treated as lost. Its host may reply if the addresses show
+        # that it does not run the group, or if the group was added after it left.
+        peer_state = PeerState.LOST
+        host_alive = False if group.definition.addresses or peer_report is None else host_alive
     peer_ownership = peer_report.ownership if peer_report is not None else OwnershipState.NONE
     peer_epoch = peer_report.epoch if peer_report is not None else 0
     check = state.connectivity.get(group.environment.ping_target)
