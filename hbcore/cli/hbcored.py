@@ -140,8 +140,12 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-config-invalid: {message}\n")
         return None
     version = version or store.read_committed()  # raises the error that the checks have not reported
-    with contextlib.suppress(OSError):  # a read-only directory has no history
+    try:
         store.initialize(version, time.time())
+    except OSError as error:
+        print(format_message("hbcored-no-history", path=options.config, error=error.strerror), file=sys.stderr)
+        return None
+    with contextlib.suppress(OSError):  # a full disk must not prevent the start
         _accept_edited_ha_cf(store, version)
     return PulseSettings(
         node,

@@ -187,7 +187,7 @@ class ConfigFollower:
             self._inspection.record(ControlError.from_os_error(error).message)
             return
         self._head = snapshot.committed if snapshot.committed.is_stored else None
-        if self._head is None:  # the directory is read-only, so only a reload loads the files
+        if self._head is None:  # the history was deleted, so only a reload loads the files
             return
         self._has_members = snapshot.accepted_ha_cf is not None
         if not snapshot.has_ha_cf_edits:

@@ -52,7 +52,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, ClusterConfig, ConfigVersion, Voters
-from hbcore.model.config_sync import is_ancestor
+from hbcore.model.config_sync import is_ancestor, is_compatible
 from hbcore.model.effects import StoredState
 from hbcore.model.group_change import has_same_resources, is_structural
 from hbcore.model.group_identity import GroupMatch
@@ -688,6 +688,9 @@ def _plan_transition(draft: Changeset, rollout: Rollout) -> Transition | None:
         [node for node in rollout.peers if node in config.witnesses],
     )
     transition.require_safe([*rollout.down_nodes, *rollout.detached])
+    # A node that loses its peer may be unable to load the timing, and could then take nothing over.
+    if transition.lengthens_leases and not is_compatible(parse_draft(draft.before), config):
+        raise ControlError("change-timing-with-resources")
     return transition
 
 

@@ -70,6 +70,12 @@ class Transition(Struct, frozen=True):
         """The nodes that do not use the new configuration yet."""
         return [name for name, node in self.nodes.items() if node.needs_reload]
 
+    @property
+    def lengthens_leases(self) -> bool:
+        """True if a node can load the change only once its peers have confirmed the new timing."""
+        timings = ((Timing(**node.old.timers), Timing(**node.new.timers)) for node in self.nodes.values())
+        return any(new.deadtime_ns > old.deadtime_ns or new.grace_ns > old.grace_ns for old, new in timings)
+
     def find_intermediate_timing(self) -> Timing | None:
         """Return the timing that all nodes must load first, or None if they can load the new one directly.
 

@@ -143,6 +143,8 @@ MESSAGES: dict[str, str] = {
     "{deadtime}, which is not valid: {reason}. Change the links and the timing separately.",
     "change-timing-node-down": "This change of keepalive needs all nodes to be up. Down: {nodes}. A node that returns "
     "with the old timing could lose its leases. Start it first, or change only deadtime.",
+    "change-timing-with-resources": "A longer deadtime or grace period cannot be combined with a change of resources "
+    "or fencing. Change the timing separately, with `hbctl config set` or `hbctl config apply`.",
     "change-timers-differ": "The timers in ha.cf would differ between {node} and {other}. Run `hbctl config apply "
     "/etc/ha.d` on the node with the correct ones first.",
     "change-link-node-down": "A link can be removed or changed only while all nodes are up. Down: {nodes}. The "
@@ -235,6 +237,8 @@ MESSAGES: dict[str, str] = {
     "hbcored-edits-pending": "{path} has manual edits; starting with the committed version {version}",
     "hbcored-committed-invalid": "The errors are those of the committed version {version} with the current ha.cf. To "
     "use the edited files in {path} instead, run `hbctl config apply --local`.",
+    "hbcored-no-history": "Cannot store the configuration's history in {path}/.versions: {error}. Make {path} "
+    "writable, or make .versions a symbolic link to a private, persistent directory.",
     "hbcored-version-damaged": "The newest configuration version, {path}, is damaged. Delete that file, and the "
     "running hbcored restores it. Reload once `hbctl config history` lists the version again.",
     "config-version-damaged": "the newest configuration version on {node}, {path}, is damaged. The node starts no "

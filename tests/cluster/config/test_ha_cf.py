@@ -149,6 +149,18 @@ def test_setting_reaches_each_nodes_own_file_and_a_silent_ping_node_is_refused()
 
 
 @pytest.mark.slow
+def test_timing_and_resources_must_change_separately() -> None:
+    with run_cluster(2) as c:
+        directory = c.directory("node1", "config")
+        resources = (directory / "haresources").read_text()
+        write_file(directory / "hbcore.yaml", "schema: 1\nprofile: wan\n")
+        write_file(directory / "haresources", resources.rstrip() + " 192.168.100.177/24/eth0\n")
+        assert hbctl(c, "node1", "config apply /etc/ha.d")["error"]["code"] == "change-timing-with-resources"
+        write_file(directory / "haresources", resources)
+        change(c, "node1", "config apply /etc/ha.d")
+
+
+@pytest.mark.slow
 def test_ping_node_and_failback_change_without_moving_the_group() -> None:
     with run_cluster(2) as c:
         assert c.run("client", "ip", "addr", "add", "192.168.100.253/24", "dev", "eth0").code == 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -244,17 +243,6 @@ def test_hot_restart_is_refused_until_a_damaged_record_is_restored(store: Versio
     record.unlink()
     version_sync.synchronize(store.config_dir, store.config_dir, SyncRequest(running))
     assert load_successor_version() == running
-
-
-def test_files_of_a_read_only_directory_are_always_version_1(
-    store: VersionStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    store.reset()
-    monkeypatch.setattr(VersionStore, "_lock", Mock(side_effect=OSError(errno.EROFS, "read-only")))
-    first = load_successor_version()
-    (store.config_dir / "haresources").write_text("n1 10.0.0.3/24/lo\n")
-    second = load_successor_version()
-    assert first and second and first.number == second.number == 1 and first.digest != second.digest
 
 
 def test_forced_local_apply_continues_without_a_lost_version(

@@ -149,6 +149,18 @@ def test_unwritable_state_directory_does_not_prevent_startup(tmp_path: Path) -> 
     assert result.code == -signal.SIGSYS, result
 
 
+def test_first_start_needs_a_writable_history(tmp_path: Path) -> None:
+    config = write_config(tmp_path / "ha.d", LOOPBACK_CONFIG)
+    history = config / ".versions"
+    history.symlink_to("/proc/sys")
+    assert run_hbcored(tmp_path, config).code == 1
+    history.unlink()
+    history.symlink_to(tmp_path / "history")
+    (tmp_path / "history").mkdir(mode=0o700)
+    assert run_hbcored(tmp_path, config).code == -signal.SIGSYS
+    assert (tmp_path / "history/1").exists()
+
+
 @pytest.mark.parametrize("name", ["state.json", "incarnation.json"])
 def test_state_of_a_newer_version_is_rejected_and_left_unchanged(tmp_path: Path, name: str) -> None:
     config = write_config(tmp_path / "ha.d", LOOPBACK_CONFIG)
