@@ -74,6 +74,9 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
         attempt = peer.fence_attempt
         if not state.uses_majority:
             _track_held_groups(state, peer, now_ns)
+        if attempt.status_only and peer.heard_ns:  # a query that found it powered on must not delay a later fence
+            attempt.retry_ns = 0
+            attempt.error = ""
         if attempt.started_ns:
             if attempt.cancellable and not _find_causes(state, peer, now_ns):
                 attempt.cancellable, attempt.cancelled = False, True

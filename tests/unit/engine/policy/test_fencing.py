@@ -144,6 +144,21 @@ def test_failed_fence_is_retried_after_a_delay() -> None:
     assert [request.node for request in fencing.request_due_fences(engine.state, now)] == ["node1"]
 
 
+def test_earlier_power_query_does_not_delay_a_fence() -> None:
+    pair = with_fence_delay(with_fence_devices(build_cluster(2)), 1)
+    sim = MajoritySim(replace(pair, trusts_arp=False, timing=replace(pair.timing, initdead_ns=2 * SECOND)))
+    sim.world.network.pairs_cut.add(DEVICE)
+    sim.world.crash(sim.node(2), "pulse")
+    sim.run(5)
+    engine = sim.node(2).engine
+    assert engine is not None and engine.state.peer.fence_attempt.error
+    sim.world.network.pairs_cut.clear()
+    sim.run(2)
+    sim.node(1).power_off()
+    sim.run(4)
+    assert (fence_count(sim), sim.owners()) == (1, ["node2"])
+
+
 def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner() -> None:
     sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
     sim.node(1).freeze()
