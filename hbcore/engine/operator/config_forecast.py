@@ -138,9 +138,9 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             steps += _forecast_resources(state, group.definition, proposed, current, target, whole=restarts_whole)
     for name in current:
         if name in concerned or _interrupts_services(state.groups[name], future):
-            planned = {step.subject for step in steps if not step.group}
+            unplanned = future.groups.keys() - {step.subject for step in steps if not step.group}
             restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
-            steps += [step for step in restarts if step.subject not in planned and _stays_ordered(future, step, name)]
+            steps += [step for step in restarts if step.subject in unplanned and _stays_ordered(future, step, name)]
     return steps
 
 

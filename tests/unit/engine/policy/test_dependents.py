@@ -193,6 +193,14 @@ def test_edit_of_the_primary_restarts_its_dependents(sim: Chain) -> None:
     assert sim.run() == STOPS + starts("node1")
 
 
+def test_edit_of_the_primary_can_delete_a_dependent_that_is_stopping(sim: Chain) -> None:
+    disk, db, _ = sim.config.groups
+    changed = replace(disk, resources=(disk.resources[0], replace(disk.resources[1], args=("/dev/sdb", "/srv"))))
+    sim.command(CommandVerb.STANDBY, node="node1")
+    sim.world.run(0.2)
+    assert ("move", APP) not in sim.edit(changed, db)
+
+
 @pytest.mark.system
 def test_deleted_groups_keep_their_order(sim: Chain) -> None:
     app = replace(sim.config.groups[2], prefer=sim.config.resource_nodes, runs_with=(), starts_after=())
