@@ -54,6 +54,12 @@ def _find_identity(machine: SimMachine, group: str) -> str:
     return resolve_identities(machine.config.groups, (*machine.config.overrides, *received)).get(group, "")
 
 
+def _has_only_copy(machine: SimMachine, group: str) -> bool:
+    """True if DRBD has last reported the other replica as excluded, which overrules standby (docs/guide/drbd.md)."""
+    replicas = machine.engine.state.groups[group].replicas if machine.engine else ()
+    return any(replica.state.is_peer_excluded for replica in replicas)
+
+
 class CommandLedger:
     """The accepted commands of one run, and the nodes that must know of them."""
 
@@ -125,8 +131,9 @@ class CommandLedger:
 
     def forbids_start(self, machine: SimMachine, group: str) -> bool:
         """True if the operator has stopped the group or put the machine in standby, and the machine must know that."""
-        is_stopped = self._must_obey(machine, CommandVerb.STOP, _find_identity(machine, group))
-        return is_stopped or self._must_obey(machine, CommandVerb.STANDBY, machine.name)
+        if self._must_obey(machine, CommandVerb.STOP, _find_identity(machine, group)):
+            return True
+        return self._must_obey(machine, CommandVerb.STANDBY, machine.name) and not _has_only_copy(machine, group)
 
     def _must_obey(self, machine: SimMachine, verb: CommandVerb, subject: str) -> bool:
         setting = self._settings.get((verb, subject))

@@ -6,13 +6,14 @@ The decision rests on the machines, the network, the agents and the operator's c
 from __future__ import annotations
 
 from collections.abc import Callable
-from itertools import combinations_with_replacement
+from itertools import combinations, combinations_with_replacement
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
+from hbcore.model.config_sync import are_siblings
 from hbcore.model.replication import DiskState
 from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
 from tests.support.sim.invariants.commands import CommandLedger
@@ -102,6 +103,11 @@ class LivenessChecker:
             return []
         if any(self._may_obstruct(machine, config, group) for machine in live):
             return []
+        if any(are_siblings(first.config.version, second.config.version) for first, second in combinations(live, 2)):
+            return []  # diverged histories need an operator (docs/decisions/0047, rule 3)
+        voters = [one for one in live if any(known.name == group.name for known in one.config.groups)]
+        if config.uses_majority and 2 * len(voters) <= len(members):
+            return []  # docs/guide/limits.md: a node cannot vote for a group that its version lacks
         candidates = [one for one in live if one.config.version == config.version and self.can_run(one, group)]
         if group.takeover_delay_ns and len(candidates) < len(group.prefer):
             return []
@@ -113,7 +119,7 @@ class LivenessChecker:
         if not config.uses_majority and not group.addresses and all(machine.powered for machine in members):
             return []  # docs/guide/limits.md: the peer is up without hbcored
         if config.uses_majority:
-            return candidates if 2 * len(live) > len(members) else []
+            return candidates
         return [machine for machine in candidates if not self._must_await_peer(machine, group)]
 
     def _list_fencers(self, config: ClusterConfig, group: GroupDef) -> list[SimMachine]:
