@@ -23,7 +23,7 @@ from hbcore.engine.operator.planner import CommandRefusedError
 from hbcore.engine.policy.reconfiguration import list_node_versions
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MS, SECOND, ConfigVersion, GroupDef
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND, ConfigVersion, GroupDef
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.group_change import is_structural, list_concerned_groups
 from hbcore.model.timing import PROFILES
@@ -466,9 +466,11 @@ class EditScenario:
         """Repair everything, answer the alarms about edits and divergence, and return whether the cluster converges.
 
         The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
+        It is extended by the time for which an agent still hangs, which a repair does not end before its timeout.
         """
         world = self.world
         waited_s = 0
+        limit_s = SETTLE_TIMEOUT_S
         was_converged = False
         for node in self.nodes:
             node.has_tunnel = True
@@ -476,7 +478,7 @@ class EditScenario:
                 node.machine.daemon.inspect_host()
             node.machine.missing_agents.clear()
         fence_timeout_ns = max((device.timeout_ns for device in world.config.fencing), default=0)
-        for _ in range(SETTLE_TIMEOUT_S + fence_timeout_ns // SECOND):
+        for _ in range(SETTLE_TIMEOUT_S + (fence_timeout_ns + DEFAULT_RESOURCE_POLICY.stop_ns) // SECOND):
             self.repair()
             world.run(1)
             if not recovery.end_overrides(world):
@@ -485,7 +487,8 @@ class EditScenario:
                 return True
             was_converged = self._has_converged()
             waited_s += not self.checker.history.has_unresolved_fence()
-            if waited_s >= SETTLE_TIMEOUT_S:
+            limit_s += any(node.hanging & node.operations.keys() for node in self.checker.history.nodes.values())
+            if waited_s >= limit_s:
                 break
             if self.rng.chance(0.5):
                 self._answer_alarms()
