@@ -329,8 +329,11 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
     """Require that all groups come to be served, the `displaced` ones by another node than `victim`."""
     world = victim.world
     operator_ns = world.now + 16 * SECOND
+    remedy_ns = world.now + FAILOVER_LIMIT_S // 2 * SECOND
 
     def is_served() -> bool:
+        if world.now > remedy_ns:
+            recovery.disable_unstoppable_services(world)
         if world.now > operator_ns:
             recovery.approve_takeovers(world)
             for peer in victim.peers:
@@ -369,10 +372,13 @@ def _fail_for_good(world: SimWorld, rng: RandomStream) -> None:
     victim.can_boot = True
 
 
+def _count_resets(world: SimWorld) -> int:
+    return sum(world.checker.counts[event] for event in ("powered off by fencing", "restarted by the watchdog"))
+
+
 def _fail_everywhere(world: SimWorld, rng: RandomStream) -> None:
     """Make services neither run nor stop on some or all servers, and require that the fencing comes to an end."""
-    counts = world.checker.counts
-    before = counts.copy()
+    before = _count_resets(world)
     name = rng.choice(("failing-status-and-stop", "failing-start-and-stop"))
     machines = rng.choice([world.machines, world.machines, [rng.choice(world.machines)]])
     groups = rng.choice([world.config.groups[:3], (rng.choice(world.config.groups),)])
@@ -383,9 +389,15 @@ def _fail_everywhere(world: SimWorld, rng: RandomStream) -> None:
     world.run(5)
     world.run_repairs()
     recovery.await_quiet(world, CYCLE_QUIET_S, CYCLE_LIMIT_S)
-    resets = sum((counts - before)[event] for event in ("powered off by fencing", "restarted by the watchdog"))
+    limit = (len(groups) + 1) * len(machines)
+    apply_remedy = partial(recovery.disable_unstoppable_services, world)
+    may_need_remedy = world.enabled_services and _count_resets(world) - before > limit
+    if may_need_remedy and recovery.run_until(world, apply_remedy, CYCLE_LIMIT_S):
+        before = _count_resets(world) + len(machines)  # each may still have a copy from its last boot
+        recovery.await_quiet(world, CYCLE_QUIET_S, CYCLE_LIMIT_S)
+    resets = _count_resets(world) - before
     timeout_ns = min(one.policy.failure_timeout_ns for group in groups for one in group.resources)
-    if resets > (len(groups) + 1) * len(machines) and timeout_ns > CYCLE_LIMIT_S * SECOND:
+    if resets > limit and timeout_ns > CYCLE_LIMIT_S * SECOND:
         world.checker.fail("L5", f"nodes were fenced or reset {resets} times for the same fault")
 
 

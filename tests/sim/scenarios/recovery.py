@@ -107,6 +107,23 @@ def end_overrides(world: SimWorld) -> bool:
     return is_done
 
 
+def disable_unstoppable_services(world: SimWorld) -> bool:
+    """Disable the services that start at boot if a node has failed to stop such a copy, and return True if so.
+
+    That node is otherwise fenced after every boot (docs/guide/limits.md).
+    """
+    is_blocked = any(
+        group.phase is GroupPhase.BLOCKED and group.lifecycle.is_stray
+        for machine in world.machines
+        if machine.engine is not None and machine.kernel.services & world.enabled_services
+        for group in machine.engine.state.groups.values()
+    )
+    if is_blocked:
+        for machine in world.machines:
+            machine.starts_enabled_services = False
+    return is_blocked
+
+
 def approve_takeovers(world: SimWorld) -> None:
     """Start the groups with manual failover that are waiting for an operator."""
     for machine in world.machines:

@@ -58,6 +58,7 @@ class SimMachine:
 
     Attributes:
         can_boot: False keeps the machine off, even if a fence device powers it on.
+        starts_enabled_services: False once an operator has disabled the world's `enabled_services` here.
         replicas: Its DRBD replicas, by resource.
         paused: The hypervisor has stopped the whole machine, including its kernel and clock.
         frozen: Both hbcored processes are stopped.
@@ -96,6 +97,7 @@ class SimMachine:
         self.checker_down = False
         self.lacks_sbd = False
         self.can_boot = True
+        self.starts_enabled_services = True
         self.replicas: dict[str, SimReplica] = {}
         self.disk_latency_ns = MS
         self.disk_full = False
@@ -190,7 +192,7 @@ class SimMachine:
         self.paused = False
         self.frozen = False
         self._boot_id += 1
-        if self.name in self.config.resource_nodes:
+        if self.name in self.config.resource_nodes and self.starts_enabled_services:
             self.kernel.services |= self.world.enabled_services
         self.start_hbcored()
 

@@ -206,6 +206,16 @@ def test_service_that_neither_runs_nor_stops_causes_no_reset_loop(agent: AgentBe
 
 
 @pytest.mark.system
+def test_disk_that_is_mounted_at_boot_does_not_keep_a_failed_group_on_its_node() -> None:
+    c = boot_with_watchdog()
+    c.world.enabled_services.add(DISK)
+    c.first.agents[DB] = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+    c.first.kernel.services.remove(DB)
+    c.run(70)
+    assert (c.counts["restarted by the watchdog"], c.hosts) == (1, ["node2"])
+
+
+@pytest.mark.system
 @pytest.mark.parametrize("has_fencing", [False, True])
 def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig, has_fencing: bool) -> None:
     c = Cluster(config if has_fencing else replace(config, fencing=())).boot()
