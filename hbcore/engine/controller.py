@@ -203,7 +203,7 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
-    if group.phase is GroupPhase.IDLE and not delayed_takeover.may_begin_start(state, group, now_ns):
+    if not group.lifecycle.is_managed and not delayed_takeover.may_begin_start(state, group, now_ns):
         return
     if state.is_catching_up(now_ns) and not group.lifecycle.fully_running:
         return

@@ -338,3 +338,14 @@ def test_owner_that_sends_only_arp_gives_way_once_the_takeover_is_approved() -> 
     assert sim.node(2).run_command("group-start", "", WEB) == ""
     sim.run(8)
     assert sim.owners() == ["node2"]
+
+
+@pytest.mark.parametrize("group", [DATABASE, pytest.param(WEB, marks=pytest.mark.system)])
+def test_service_that_is_enabled_at_boot_does_not_move_the_group(group: str) -> None:
+    sim = start_on_node2("pair", group, MANUAL_TAKEOVER)
+    sim.world.enabled_services |= sim.node(2).kernel.services
+    black_out(sim)
+    boot(sim, 1, 2)
+    sim.run(5)
+    assert sim.owners(group) == ["node2"]
+    assert not sim.node(1).kernel.services

@@ -19,7 +19,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import GroupPhase, OwnershipLoss
+from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -37,9 +37,8 @@ def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
     """Keep the group's reservation current, and set `group.takeover_delayed` if this node has to wait."""
     owner = find_awaited_owner(state, group, now_ns)
     # In a pair, an owner that was cut off releases the group. That makes its peer the owner, but approves no start.
-    # Nor does the ownership of a first resource that an edit has given to another group.
-    is_idle = group.phase is GroupPhase.IDLE or (group.phase is GroupPhase.PROBING and not group.lifecycle.has_instance)
-    if group.is_owner and not (owner and is_idle):
+    # Nor does the ownership of a stray copy, or of a first resource that an edit has given to another group.
+    if group.is_owner and (group.lifecycle.is_managed or not owner):
         group.takeover_delayed = False
         _update_as_owner(state, group, now_ns)
         return
