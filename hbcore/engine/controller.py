@@ -365,8 +365,11 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     if not lifecycle.has_instance:
         return
     names = abbreviate_names([record.name for record in lifecycle.records if record.stage is not RecordStage.SUSPECTED])
-    # A service that starts at boot must not tie the group to a node that has just been reset for its failure.
-    has_failed = group.exclusive and lifecycle.failed_before_restart and lifecycle.failed_earlier
+    # A service that starts at boot must not tie the group to a node that has just been reset for a failure.
+    has_failed = group.exclusive and any(
+        member.lifecycle.failed_before_restart and member.lifecycle.failed_earlier
+        for member in (group, *influence.list_dependents(state, group))
+    )
     if not names:
         _stop_unowned(state, group, "probe-failed", now_ns)
     elif seeks_stray_copies or (has_failed and lifecycle.is_stray and not lifecycle.fully_running):

@@ -216,6 +216,19 @@ def test_disk_that_is_mounted_at_boot_does_not_keep_a_failed_group_on_its_node()
 
 
 @pytest.mark.system
+def test_disk_that_is_mounted_at_boot_does_not_keep_a_failed_dependent_on_its_node() -> None:
+    base = boot_with_watchdog().world.config
+    service = Resource("app", "script", "app", policy=POLICY)
+    dependent = replace(base.groups[0], name="app", resources=(service,), runs_with=(GROUP,))
+    c = Cluster(replace(base, groups=(*base.groups, dependent))).boot()
+    c.world.enabled_services.add(DISK)
+    c.first.agents["app", "app"] = AgentBehavior(failing=frozenset({"start"}), fails_to_stop_if_dead=True)
+    c.first.kernel.services.remove(("app", "app"))
+    c.run(70)
+    assert (c.counts["restarted by the watchdog"], c.second.kernel.services) == (1, {DISK, DB, ("app", "app")})
+
+
+@pytest.mark.system
 @pytest.mark.parametrize("has_fencing", [False, True])
 def test_owner_that_lacks_an_agent_for_a_minute_is_fenced(config: ClusterConfig, has_fencing: bool) -> None:
     c = Cluster(config if has_fencing else replace(config, fencing=())).boot()
