@@ -167,6 +167,7 @@ def require_recovery(world: SimWorld) -> None:
             return False
         if world.now > approval_ns:
             recovery.approve_takeovers(world)
+            recovery.stop_abandoned_services(world)
         return recovery.end_overrides(world) and all(_is_placed(world, group) for group in world.config.groups)
 
     approval_ns = world.now + 15 * SECOND  # until then, a takeover without approval has time to show
@@ -334,6 +335,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
     def is_served() -> bool:
         if world.now > remedy_ns:
             recovery.disable_unstoppable_services(world)
+            recovery.end_damping(victim)
         if world.now > operator_ns:
             recovery.approve_takeovers(world)
             for peer in victim.peers:

@@ -125,6 +125,25 @@ def disable_unstoppable_services(world: SimWorld) -> bool:
     return is_blocked
 
 
+def end_damping(machine: SimMachine) -> None:
+    """Clean up the flapping groups that must leave the machine for a dependent's fault (docs/decisions/0054)."""
+    if machine.engine is None:
+        return
+    state = machine.engine.state
+    for group in list(state.groups.values()):
+        primary = find_primary(state, group)
+        if group.fault_since_ns and primary.failback.manual:
+            machine.run_command(CommandVerb.CLEANUP, group=primary.name)
+
+
+def stop_abandoned_services(world: SimWorld) -> None:
+    """Stop the services that a non-exclusive group has left behind for lack of an agent (docs/guide/resources.md)."""
+    for machine, node in world.checker.history.nodes.items():
+        for group in machine.config.groups:
+            if not group.exclusive and group.name not in machine.kernel.records:
+                machine.kernel.services -= {key for key in node.stops_without_agent if key[0] == group.name}
+
+
 def approve_takeovers(world: SimWorld) -> None:
     """Start the groups with manual failover that are waiting for an operator."""
     for machine in world.machines:

@@ -60,6 +60,7 @@ class NodeHistory:
         failures: By group, how many operations have failed since the machine booted.
         found_dead: The (group, resource) pairs whose latest operation is a working monitor, begun after their death.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
+        stops_without_agent: The (group, resource) pairs whose latest start or stop was a stop that lacked its agent.
         failed_stop_ns: When `failed_stops` was last not empty.
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
@@ -75,6 +76,7 @@ class NodeHistory:
     failures: Counter[str] = field(default_factory=Counter)
     found_dead: set[tuple[str, str]] = field(default_factory=set)
     failed_stops: set[tuple[str, str]] = field(default_factory=set)
+    stops_without_agent: set[tuple[str, str]] = field(default_factory=set)
     failed_stop_ns: int = 0
     troubled_ns: int = 0
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
@@ -158,6 +160,10 @@ class WorldHistory:
         if run.operation == "stop" and run.resource.is_service and service in machine.kernel.services:
             self.service_stops[run.group] += 1
         agent = machine.find_agent(run.group, run.resource)
+        if run.operation == "stop" and agent.is_missing:
+            node.stops_without_agent.add(service)
+        elif run.operation != "status":
+            node.stops_without_agent.discard(service)
         has_status = not (agent.is_missing or agent.fixed_status or "status" in agent.failing | agent.hanging)
         if run.interval_ns and has_status and service not in machine.kernel.services:
             node.found_dead.add((run.group, run.resource.name))
