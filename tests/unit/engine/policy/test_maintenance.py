@@ -227,15 +227,19 @@ def test_report_from_an_earlier_maintenance_does_not_count(nodes: int, witnesses
 
 
 @both_modes
-def test_pending_maintenance_can_be_canceled_without_the_lost_node(nodes: int, witnesses: int) -> None:
+@pytest.mark.parametrize("reloads", [False, True])
+def test_pending_maintenance_can_be_canceled_without_the_lost_node(nodes: int, witnesses: int, reloads: bool) -> None:
     sim = MajoritySim(with_ping_node(build_cluster(nodes, witnesses=witnesses)))
     sim.node(2).power_off()
     sim.run(1)
     entering = submit(sim, "maintenance-on", on=1)
     sim.run(1)
+    if reloads:
+        assert sim.node(1).hot_restart(sim.node(1).config) == ""
+        sim.run(3)
     leaving = submit(sim, "maintenance-off", on=1)
     sim.run(1)
-    assert (bool(entering.failed_ns), bool(leaving.done_ns), sim.checker.downtimes) == (True, True, [])
+    assert (bool(entering.failed_ns), bool(leaving.done_ns), sim.checker.downtimes) == (not reloads, True, [])
 
 
 @every_topology
