@@ -50,7 +50,8 @@ class UnhealthyOwnerWatch:
                 for choice in _list_better_choices(machine, group):
                     key = (group.name, choice, machine.engine, engines.get(choice))
                     self._since_ns[key] = previous.get(key, world.now)
-                    if 0 < world.now - self._since_ns[key] - _limit_ns(group.definition) <= SAMPLE_INTERVAL_NS:
+                    limit_ns = _limit_ns(machine, group.definition)
+                    if 0 < world.now - self._since_ns[key] - limit_ns <= SAMPLE_INTERVAL_NS:
                         self._report("L4", group.name, f"it runs on unhealthy {machine.name} instead of {choice}")
         world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
@@ -96,8 +97,7 @@ def _list_candidates(owner: SimMachine, group: GroupDef) -> list[str]:
     return [machine.name for machine in candidates if not strict.history.nodes[machine].failures]
 
 
-def _limit_ns(group: GroupDef) -> int:
-    """Return the time to detect a change, and to rule out that every node shares it."""
-    return MARGIN_NS + max(
-        check.interval_ns * (max(check.rise, check.fall) + 1) + check.timeout_ns for check in group.checks
-    )
+def _limit_ns(owner: SimMachine, group: GroupDef) -> int:
+    """Return the time to detect a change, and to rule out that every node shares it (docs/decisions/0033)."""
+    checks_ns = max(check.interval_ns * (max(check.rise, check.fall) + 1) + check.timeout_ns for check in group.checks)
+    return checks_ns + owner.lease.lease_ns + MARGIN_NS
