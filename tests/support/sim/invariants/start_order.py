@@ -68,9 +68,7 @@ class StartOrderChecker:
                 continue
             for entry in record.resources:
                 is_managed = entry.stage not in (RecordStage.SUSPECTED, RecordStage.FOUND)
-                # For a non-exclusive group, a status that says "stopped" overrules the failed stop.
-                is_hidden = not record.definition.exclusive and (name, entry.name) in machine.kernel.closed_services
-                if is_managed and not is_hidden and _is_running(machine, name, entry.name):
+                if is_managed and _needs_stop(machine, record.definition, entry.name):
                     text = f"{machine.name} stopped {stop.resource.name} while {entry.name} of {name} was running"
                     self._record_violation("O", stop.group, text)
 
@@ -93,7 +91,7 @@ class StartOrderChecker:
         }
         for later in services[position + 1 :]:
             is_arriving = later in machine.world.shared_services and holders.get(later, group.name) != group.name
-            if _is_running(machine, group.name, later) and not is_arriving:
+            if _needs_stop(machine, group, later) and not is_arriving:
                 self._record_violation("O", group.name, f"{machine.name} started {name} while {later} was running")
 
 
@@ -129,6 +127,12 @@ def _appears_stopped(lifecycle: GroupLifecycle) -> bool:
     if lifecycle.phase is GroupPhase.CLAIMING:
         return lifecycle.run_state is GroupRunState.STOPPED
     return lifecycle.phase is GroupPhase.IDLE
+
+
+def _needs_stop(machine: SimMachine, group: GroupDef, service: str) -> bool:
+    """True if the service runs. For a non-exclusive group, a status that says "stopped" overrules a failed stop."""
+    is_hidden = not group.exclusive and (group.name, service) in machine.kernel.closed_services
+    return not is_hidden and _is_running(machine, group.name, service)
 
 
 def _is_running(machine: SimMachine, group: str, service: str) -> bool:
