@@ -205,6 +205,12 @@ class Engine:
             self._restore_votes(snapshot.votes, now_ns, resumed=resumed)
         else:
             ownership_transfer.inherit_ownership(self.state, snapshot)
+            # A resumed daemon does this too, because the first one may have crashed before it stored a reservation.
+            for group in self.state.groups.values():
+                is_latest = group.ownership.epoch >= ownership_transfer.peer_epoch(self.state, group)
+                is_interrupted = not group.ownership.inheritable and not group.lifecycle.is_managed
+                if group.ownership.assigned and is_latest and is_interrupted:
+                    delayed_takeover.reserve_as_last_owner(self.state, group, now_ns)
         self._deadline_ns = now_ns
         self._reset_caches()
 
@@ -222,8 +228,6 @@ class Engine:
             stored_group = stored_groups.get(name) or StoredGroup(name)
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
-            if stored_group.assigned and name not in recorded and not resumed and not state.uses_majority:
-                delayed_takeover.reserve_as_last_owner(state, group, now_ns)
         reconcile.configure_groups(state, now_ns)
 
     def load_config(self, config: ClusterConfig, now_ns: int) -> None:

@@ -349,3 +349,14 @@ def test_service_that_is_enabled_at_boot_does_not_move_the_group(group: str) -> 
     sim.run(5)
     assert sim.owners(group) == ["node2"]
     assert not sim.node(1).kernel.services
+
+
+def test_owner_whose_first_daemon_crashes_at_boot_keeps_the_group() -> None:
+    sim = start_on_node2("pair", DATABASE, MANUAL_TAKEOVER)
+    sim.node(2).agents = dict.fromkeys(sim.node(2).kernel.services, FAILS_TO_START)
+    black_out(sim)
+    sim.node(2).boot()
+    sim.node(2).kill_daemon()
+    sim.node(1).boot()
+    sim.run(8)
+    assert sim.owners(DATABASE) == []
