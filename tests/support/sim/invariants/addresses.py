@@ -1,6 +1,7 @@
 """Check invariant A: an address answers on at most one node, whichever groups and versions have put it there.
 
-A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one.
+A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one. For a non-exclusive
+group, forced quorum on one of the two nodes counts as such a gap (docs/guide/quorum.md).
 """
 
 from __future__ import annotations
@@ -27,6 +28,11 @@ def find_holder(machine: SimMachine, ip: str) -> str:
     return machine.world.group_of.get(ip, "")
 
 
+def _is_exclusive(machine: SimMachine, ip: str) -> bool:
+    holder = find_holder(machine, ip)
+    return any(group.exclusive for group in machine.config.groups if group.name == holder)
+
+
 def _is_answering(machine: SimMachine, ip: str) -> bool:
     return not machine.paused and machine.kernel.is_answering(find_holder(machine, ip), ip, machine.now)
 
@@ -38,6 +44,7 @@ class AddressChecker:
         self._world = world
         self._record_violation = record_violation
         self._gap_seen_ns = 0
+        self._forced_seen_ns = dict.fromkeys(world.machines, 0)
         self._duplicates: set[tuple[str, str, str]] = set()  # (node, node, address) at the latest check
 
     def check(self) -> None:
@@ -45,6 +52,9 @@ class AddressChecker:
         world = self._world
         if self._is_pair_in_gap():
             self._gap_seen_ns = world.now
+        for machine in world.machines:
+            if machine.engine is not None and machine.engine.state.quorum_forced:
+                self._forced_seen_ns[machine] = world.now
         previous = self._duplicates
         self._duplicates = set()
         for first, second in combinations([one for one in world.machines if one.kernel.addresses], 2):
@@ -75,4 +85,6 @@ class AddressChecker:
         if any(overlap.group == group and not overlap.until_ns for overlap in world.checker.overlaps):
             return True  # S1 judges its cause and its end
         gap_ns = max(self._gap_seen_ns, first.resumed_ns, second.resumed_ns)  # a pause is gap H5
+        if not _is_exclusive(first, ip) and not _is_exclusive(second, ip):
+            gap_ns = max(gap_ns, self._forced_seen_ns[first], self._forced_seen_ns[second])
         return world.now - gap_ns <= AFTERMATH_NS + 2 * first.lease.deadtime_ns
