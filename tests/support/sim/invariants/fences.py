@@ -44,6 +44,8 @@ class FenceChecker:
         nodes = self._history.nodes
         if any(group.frozen for group in machine.engine.state.groups.values()):
             return
+        if machine.pulse_suspended:  # nothing announces the departure
+            return
         since_ns = machine.world.now - machine.lease.deadtime_ns
         has_path = machine.world.network.has_heartbeat_path
         if all(
