@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, ClusterConfig
 from tests.sim.scenarios import actions, drills, recovery
 from tests.sim.scenarios.actions import UNTIL_REPAIR_NS, Action
-from tests.sim.scenarios.lasting_fault_scenario import require_recovery
 from tests.support.sim import configs, faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -185,10 +184,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     world.power_off_delay_ns = world.config.timing.fence_delay_ns // 2  # the slowest device that this delay suits
     if on_start is not None:
         on_start(world)
-    require_recovery(world)
+    recovery.require_recovery(world)
     for _ in range(EPISODES):
         if world.checker.violations:
             break
         _run_episode(world, rng)
-        require_recovery(world)
+        recovery.require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

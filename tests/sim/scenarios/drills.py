@@ -140,20 +140,20 @@ def perform_drill(world: SimWorld, rng: RandomStream, edit: Action | None = None
         if rng.chance(0.25):
             recovery.await_quiet(world)
         else:
-            _await_transition(world, rng)
+            await_transition(world, rng)
         target = owner if owner.pulse is not None and rng.chance(0.4) else actions.draw_target(world, rng)
         actions.perform(rng.weighted_choice(list(interruptions.items())), target, rng)
         if world.swarm.enables("unstable-daemons", 0.25):
             actions.perform(from_catalog("kill-daemon"), target, rng)
     recovery.await_quiet(world)
     if not recovery.is_all_served(world) and rng.chance(0.6):
-        _replace_daemons(world, rng)
+        replace_daemons(world, rng)
     if rng.chance(0.5) and world.run_repairs():  # the nodes return, but their agents are still impaired
         recovery.await_quiet(world)
     recovery.await_service(world)
 
 
-def _replace_daemons(world: SimWorld, rng: RandomStream) -> None:
+def replace_daemons(world: SimWorld, rng: RandomStream) -> None:
     """Make new daemons find the state in which the cluster has come to rest, possibly with repaired agents."""
     recovery.await_service(world)
     repairs_agents = rng.chance(0.5)
@@ -165,7 +165,7 @@ def _replace_daemons(world: SimWorld, rng: RandomStream) -> None:
     recovery.await_service(world)
 
 
-def _await_transition(world: SimWorld, rng: RandomStream) -> None:
+def await_transition(world: SimWorld, rng: RandomStream) -> None:
     """Run until a random moment, which is usually within one of the next starts or stops."""
     if rng.chance(0.4):
         actions.wait(world, rng)

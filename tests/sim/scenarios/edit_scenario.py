@@ -70,6 +70,8 @@ FAULTS = (
     "shutdown",
     "kill-hbcored",
 )
+NETWORK_FAULTS = (actions.from_catalog("interface", "down", "silent", "no-tx", "no-rx"), actions.from_catalog("switch"))
+PROCESS_FAULTS = (actions.from_catalog("kill-daemon"), actions.from_catalog("kill-pulse"))
 SETTLE_TIMEOUT_S = 40
 REJOIN_S = 15
 EDIT_ATTEMPTS = 6
@@ -184,6 +186,19 @@ class EditScenario:
             if not self.settle():
                 self.checker.fail_convergence()
             drills.perform_drill(self.world, self.rng, edit)
+
+    def edit_before_double_faults(self) -> None:
+        """Make a few edits by command. While a node applies each, both its network and its hbcored fail."""
+        for _ in range(3):
+            recovery.repair(self.world)
+            if not self.settle():
+                self.checker.fail_convergence()
+            self._insist_on_edit()
+            drills.await_transition(self.world, self.rng)
+            target = actions.draw_target(self.world, self.rng)
+            for faults in (NETWORK_FAULTS, PROCESS_FAULTS):
+                actions.perform(self.rng.choice(faults), target, self.rng)
+            recovery.await_quiet(self.world)
 
     def _insist_on_edit(self) -> None:
         """Repeat a command for a few seconds, so that it takes effect at the first moment at which it is admitted."""
@@ -621,7 +636,9 @@ def run_seed(
     has_actions = not has_different_software(swarm) and swarm.enables("actions", 0.7)
     if has_different_software(swarm):
         scenario.remove_unused_agents()
-    if has_actions and swarm.enables("drills", 0.5):
+    if has_actions and swarm.enables("double-faults", 0.3):
+        scenario.edit_before_double_faults()
+    elif has_actions and swarm.enables("drills", 0.5):
         scenario.edit_in_drills()
     elif has_actions:
         scenario.edit_in_a_hurry()

@@ -112,11 +112,11 @@ def _enable_at_boot(world: SimWorld, rng: RandomStream) -> None:
 
 def _displace_groups(world: SimWorld, rng: RandomStream) -> None:
     """Drain a server, so that its groups begin the episodes away from their preferred node."""
-    require_recovery(world)
+    recovery.require_recovery(world)
     owner = drills.find_owner(world, rng.choice(world.config.groups))
     actions.perform(actions.standby, owner, rng)
     recovery.await_quiet(world)
-    require_recovery(world)
+    recovery.require_recovery(world)
 
 
 def _repeat_fault(world: SimWorld, rng: RandomStream) -> None:
@@ -156,30 +156,6 @@ def _operate(world: SimWorld, rng: RandomStream, episode: int) -> None:
         if rng.chance(0.1):
             recovery.await_service(world)
     recovery.await_service(world)
-
-
-def require_recovery(world: SimWorld) -> None:
-    """Repair everything, and require that each group runs on one node, beside its primary, and nothing elsewhere."""
-
-    def has_recovered() -> bool:
-        if any(machine.engine is None or machine.leaving for machine in world.machines):
-            recovery.repair(world)  # a fence or a shutdown was still in progress
-            return False
-        if world.now > approval_ns:
-            recovery.approve_takeovers(world)
-            recovery.stop_abandoned_services(world)
-        return recovery.end_overrides(world) and all(_is_placed(world, group) for group in world.config.groups)
-
-    approval_ns = world.now + 15 * SECOND  # until then, a takeover without approval has time to show
-    recovery.repair(world)
-    recovery.require_stable(world, has_recovered)
-
-
-def _is_placed(world: SimWorld, group: GroupDef) -> bool:
-    hosts = [machine for machine in world.machines if world.has_resources(machine, group.name)]
-    if len(hosts) != 1:
-        return False
-    return is_serving(hosts[0], group) and all(world.is_active(hosts[0], name) for name in group.runs_with)
 
 
 # -- Lasting faults. Each returns the groups that the machine can no longer be relied on to run. -----------------------
@@ -412,10 +388,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
     for machine in world.machines:
         machine.boot()
     if swarm.enables("routine", 0.15):
-        require_recovery(world)
+        recovery.require_recovery(world)
         for _ in range(3):
             routine.perform_step(world, rng)
-            require_recovery(world)
+            recovery.require_recovery(world)
     elif rng.chance(0.2):
         actions.wait(world, rng)
     else:
@@ -435,5 +411,5 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None, *, s
             (_repeat_fault, 1.5),
         ]
         rng.weighted_choice(episodes[:1] if actions.has_protection_gaps(world.config) else episodes)(world, rng)
-        require_recovery(world)
+        recovery.require_recovery(world)
     return MajorityRunResult.from_world(world, seed)

@@ -12,7 +12,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.engine.policy.influence import find_primary
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, GroupDef
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
@@ -181,3 +181,27 @@ def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int 
             break
         world.run(1)
     world.checker.fail_convergence()
+
+
+def require_recovery(world: SimWorld) -> None:
+    """Repair everything, and require that each group runs on one node, beside its primary, and nothing elsewhere."""
+
+    def has_recovered() -> bool:
+        if any(machine.engine is None or machine.leaving for machine in world.machines):
+            repair(world)  # a fence or a shutdown was still in progress
+            return False
+        if world.now > approval_ns:
+            approve_takeovers(world)
+            stop_abandoned_services(world)
+        return end_overrides(world) and all(_is_placed(world, group) for group in world.config.groups)
+
+    approval_ns = world.now + 15 * SECOND  # until then, a takeover without approval has time to show
+    repair(world)
+    require_stable(world, has_recovered)
+
+
+def _is_placed(world: SimWorld, group: GroupDef) -> bool:
+    hosts = [machine for machine in world.machines if world.has_resources(machine, group.name)]
+    if len(hosts) != 1:
+        return False
+    return is_serving(hosts[0], group) and all(world.is_active(hosts[0], name) for name in group.runs_with)

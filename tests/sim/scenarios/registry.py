@@ -17,6 +17,7 @@ from tests.sim.scenarios import (
     membership_scenario,
     random_cluster,
     replication_scenario,
+    stepwise_scenario,
 )
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.health_observer import HealthObserver
@@ -48,7 +49,8 @@ def _run_two_nodes(seed: int, on_start: Callable[[SimWorld], None], *, swarm: Sw
 
 
 SCENARIOS = {
-    "lasting": Scenario(46, lasting_fault_scenario.run_seed),
+    "lasting": Scenario(31, lasting_fault_scenario.run_seed),
+    "stepwise": Scenario(15, stepwise_scenario.run_seed),
     "edits": Scenario(23, edit_scenario.run_seed),
     "degraded": Scenario(15, degraded_scenario.run_seed),
     "lifecycle": Scenario(8, lifecycle_scenario.run_seed),

@@ -50,7 +50,7 @@ def add_group(config: ClusterConfig, rng: RandomStream, *, exclusive: bool, **re
     return replace(config, groups=rng.choice([(*config.groups, group), (group, *config.groups)]))
 
 
-def _add_related_group(config: ClusterConfig, rng: RandomStream, *relations: str) -> ClusterConfig:
+def add_related_group(config: ClusterConfig, rng: RandomStream, *relations: str) -> ClusterConfig:
     target = (rng.choice(config.groups).name,)
     return add_group(config, rng, exclusive=rng.chance(0.5), **dict.fromkeys(relations, target))
 
@@ -65,31 +65,31 @@ def _change_services(config: ClusterConfig, group: GroupDef, **changes: object) 
 
 
 def _independent_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
-    return _add_related_group(config, rng)
+    return add_related_group(config, rng)
 
 
 def _colocated_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
-    return _add_related_group(config, rng, "runs_with")
+    return add_related_group(config, rng, "runs_with")
 
 
 def _ordered_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
-    return _add_related_group(config, rng, "starts_after")
+    return add_related_group(config, rng, "starts_after")
 
 
 def _dependent_groups(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     for _ in range(rng.choice((1, 1, 2))):
-        config = _add_related_group(config, rng, "runs_with", "starts_after")
+        config = add_related_group(config, rng, "runs_with", "starts_after")
     return config
 
 
 def _rival_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
-    return _add_related_group(config, rng, "never_with")
+    return add_related_group(config, rng, "never_with")
 
 
 def _many_groups(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     """Add so many groups that their overrides may not fit into one heartbeat."""
     for _ in range(9):
-        config = _add_related_group(config, rng)
+        config = add_related_group(config, rng)
     return config
 
 
