@@ -60,9 +60,9 @@ def run_simulator(patches: list[Path], first: int, limit: str = "--runs=1") -> S
     return json.decode(result.stdout, type=SearchReport)
 
 
-def _get_children_cpu_s() -> float:
+def _get_used_cpu_s() -> float:
     times = os.times()
-    return times.children_user + times.children_system
+    return times.user + times.system + times.children_user + times.children_system
 
 
 def find_cause(patches: list[Path], run: int) -> Discovery | None:
@@ -74,14 +74,14 @@ def find_cause(patches: list[Path], run: int) -> Discovery | None:
         else:
             patches = patches[middle:]
     for failure in run_simulator(patches, run).failures:
-        return Discovery(patches[0].stem, _get_children_cpu_s(), failure.scenario, failure.seed, failure.violations)
+        return Discovery(patches[0].stem, _get_used_cpu_s(), failure.scenario, failure.seed, failure.violations)
     return None
 
 
 def search(patches: list[Path], budget_s: float) -> Iterator[Discovery]:
     """Yield the defects that are found within `budget_s` CPU seconds. Progress is printed to stderr."""
     next_run = 0
-    while patches and (remaining_s := budget_s - _get_children_cpu_s()) > 0:
+    while patches and (remaining_s := budget_s - _get_used_cpu_s()) > 0:
         report = run_simulator(patches, next_run, f"--cpu-seconds={remaining_s}")
         next_run += report.runs
         if not report.failures:
@@ -112,7 +112,7 @@ def main() -> None:
     found = {discovery.defect: discovery for discovery in discoveries}
     for patch in patches:
         print(found.get(patch.stem, f"{patch.stem:<38}not found"))
-    print(f"Found {len(found)} of {len(patches)} defects in {_get_children_cpu_s():.0f} CPU seconds")
+    print(f"Found {len(found)} of {len(patches)} defects in {_get_used_cpu_s():.0f} CPU seconds")
 
 
 if __name__ == "__main__":
