@@ -7,12 +7,14 @@ other may take effect in either order.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import NEVER
+from hbcore.model.effects import Effect, LogEvent, RunOperation
 from hbcore.model.group_identity import resolve_identities
 from tests.support.sim.invariants.history import WorldHistory, has_working_disk, is_responsive
 
@@ -67,6 +69,7 @@ class CommandLedger:
         self._history = history
         self._settings: dict[tuple[CommandVerb, str], _Setting] = {}  # by the verb that sets it, and group or node
         self._maintenance_scopes: set[tuple[str, str]] = set()  # (node, group) of every maintenance so far
+        self._active: defaultdict[SimMachine, set[str]] = defaultdict(set)  # the groups started there, until they stop
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         verb = _REVERSED_VERBS.get(command.verb, command.verb)
@@ -100,7 +103,16 @@ class CommandLedger:
         self._settings[key] = _Setting(is_set, is_certain, machine.engine, world.now)
         self.sample()
 
+    def on_effect(self, machine: SimMachine, effect: Effect) -> None:
+        if type(effect) is RunOperation and effect.operation == "start":
+            self._active[machine].add(effect.group)
+        elif type(effect) is LogEvent and effect.code == "group-started":  # also after an adoption
+            self._active[machine].add(effect.about)
+        elif type(effect) is LogEvent and effect.code == "group-stopped":
+            self._active[machine].discard(effect.about)
+
     def on_new_daemon(self, machine: SimMachine) -> None:
+        self._active[machine].intersection_update(machine.kernel.records)
         is_disk_replaced = machine.kernel.stored is not machine.last_written
         for setting in self._settings.values():
             if is_disk_replaced or machine in setting.unsaved:
@@ -133,6 +145,8 @@ class CommandLedger:
         """True if the operator has stopped the group or put the machine in standby, and the machine must know that."""
         if self._must_obey(machine, CommandVerb.STOP, _find_identity(machine, group)):
             return True
+        if group in self._active[machine]:  # a node in standby recovers a group until it can hand it over
+            return False
         return self._must_obey(machine, CommandVerb.STANDBY, machine.name) and not _has_only_copy(machine, group)
 
     def _must_obey(self, machine: SimMachine, verb: CommandVerb, subject: str) -> bool:

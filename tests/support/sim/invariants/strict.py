@@ -94,6 +94,7 @@ class StrictChecks:
         self._livelock.on_step(machine)
         for effect in effects:
             self._on_effect(machine, effect)
+            self.commands.on_effect(machine, effect)
         for node in list_disproved_confirmations(machine, engine):
             self._report("B", "", f"{machine.name} regards {node} as off, although it has heard it since")
         for group in engine.state.groups.values():
