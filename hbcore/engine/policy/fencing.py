@@ -477,9 +477,13 @@ def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
     if _is_count_shared(state, peer):
         punctual_ns = origin_ns + peer.grace_ns + delay_ns // RACE_SKEW_DIVISOR
         has_one_owner = bool(peer.fence_attempt.held_count) != bool(_count_peer_groups(state, peer))
-        if has_one_owner or start_ns <= punctual_ns:
-            return start_ns if _wins_by_count(state, peer) else start_ns + delay_ns
-        earliest_ns = max(start_ns, punctual_ns + round_ns)
+        turn_ns = start_ns if _wins_by_count(state, peer) else start_ns + delay_ns
+        # The owner may have released its groups unheard, and then takes a later turn. An approval does not wait for it.
+        needs_approval = any(group.definition.takeover_delay_ns for group in state.groups.values())
+        may_go_first = has_one_owner and (needs_approval or start_ns <= origin_ns + peer.grace_ns + delay_ns)
+        if may_go_first or start_ns <= punctual_ns:
+            return turn_ns
+        earliest_ns = turn_ns if has_one_owner else max(start_ns, punctual_ns + round_ns)
     # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
     # daemon or grace period has restarted, which could cancel out a fixed difference between the delays.
     if state.node_name < peer.name:

@@ -112,6 +112,22 @@ def test_lost_pings_do_not_cancel_out_the_fence_delay() -> None:
     assert sim.checker.counts["powered off by fencing"] == 1
 
 
+@pytest.mark.system
+def test_late_standby_does_not_fence_in_the_turn_of_an_owner_that_has_released_unheard() -> None:
+    sim = MajoritySim(with_ping_node(with_fence_devices(build_cluster(2, 1, exclusive_groups=1))))
+    world = sim.world
+    assert sim.owners(DATABASE) == ["node1"]
+    world.power_off_delay_ns = 5 * SECOND
+    assert sim.node(1).run_command("group-move", "node2", DATABASE) == ""
+    sim.partition(1)
+    world.network.pairs_cut.add("eth0")
+    world.network.pings_cut.add(1)
+    world.run(24)
+    world.network.pings_cut.clear()
+    world.run(14)
+    assert (sim.checker.counts["fencing"], sim.checker.violations) == (1, [])
+
+
 def with_fence_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
     return replace(config, timing=replace(config.timing, grace_ns=SECOND, fence_delay_ns=seconds * SECOND))
 
