@@ -51,7 +51,8 @@ class EditChecker(MajorityChecker):
         defined = {resource.name for group in parent.groups for resource in group.resources}
         services = set(self.world.shared_services.values())
         for machine in self.world.machines:
-            if obsolete := sorted({name for _, name in machine.kernel.services & services} - defined):
+            running = machine.kernel.services - self.history.list_abandoned(machine)
+            if obsolete := sorted({name for _, name in running & services} - defined):
                 self._record_violation("C4", "", f"a change was admitted while {machine.name} runs {obsolete}")
 
     def on_files_read(self, node: SimConfigFollower) -> None:
@@ -100,13 +101,14 @@ class EditChecker(MajorityChecker):
 
 
 def _may_overlap(machine: SimMachine, service: str) -> bool:
-    """True if the machine runs the service in a non-exclusive group, and in no other."""
+    """True if the machine runs or has abandoned the service in a non-exclusive group, and has it in no other."""
     holders = [
         record.definition
         for record in machine.kernel.records.values()
         if any(machine.world.shared_services.get(entry.name, ("", ""))[0] == service for entry in record.resources)
     ]
-    return bool(holders) and not any(group.exclusive for group in holders)
+    is_abandoned = any(name == service for name, _ in machine.world.checker.history.list_abandoned(machine))
+    return (bool(holders) or is_abandoned) and not any(group.exclusive for group in holders)
 
 
 def _is_changed(group: GroupDef, config: ClusterConfig) -> bool:

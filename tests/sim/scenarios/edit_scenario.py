@@ -508,6 +508,7 @@ class EditScenario:
             if self.rng.chance(0.5):
                 self._answer_alarms()
             if waited_s >= CLEANUP_DELAY_S:
+                recovery.stop_abandoned_services(world)
                 self._clean_up_blocked_groups()
         return False
 

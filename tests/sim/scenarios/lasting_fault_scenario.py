@@ -313,6 +313,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
             recovery.disable_unstoppable_services(world)
             recovery.end_damping(victim)
         if world.now > operator_ns:
+            recovery.confirm_missed_departures(world)
             recovery.approve_takeovers(world)
             for peer in victim.peers:
                 if not peer.powered:

@@ -60,7 +60,7 @@ class NodeHistory:
         failures: By group, how many operations have failed since the machine booted.
         found_dead: The (group, resource) pairs whose latest operation is a working monitor, begun after their death.
         failed_stops: The (group, resource) pairs whose latest stop has failed.
-        stops_without_agent: The (group, resource) pairs whose latest start or stop was a stop that lacked its agent.
+        stops_without_agent: The non-exclusive services whose latest start or stop was a stop that lacked its agent.
         failed_stop_ns: When `failed_stops` was last not empty.
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
@@ -160,7 +160,7 @@ class WorldHistory:
         if run.operation == "stop" and run.resource.is_service and service in machine.kernel.services:
             self.service_stops[run.group] += 1
         agent = machine.find_agent(run.group, run.resource)
-        if run.operation == "stop" and agent.is_missing:
+        if run.operation == "stop" and agent.is_missing and not run.is_exclusive:
             node.stops_without_agent.add(service)
         elif run.operation != "status":
             node.stops_without_agent.discard(service)
@@ -171,6 +171,11 @@ class WorldHistory:
             node.found_dead.discard((run.group, run.resource.name))
         if run.operation in agent.hanging:
             node.hanging.add(run.op)
+
+    def list_abandoned(self, machine: SimMachine) -> set[tuple[str, str]]:
+        """Return the services that a group may have left running for lack of an agent (docs/guide/resources.md)."""
+        recorded = {entry.name for record in machine.kernel.records.values() for entry in record.resources}
+        return {service for service in self.nodes[machine].stops_without_agent if service[1] not in recorded}
 
     def on_events(self, machine: SimMachine, events: Sequence[Event]) -> None:
         for event in events:
