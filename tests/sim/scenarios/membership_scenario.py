@@ -128,6 +128,10 @@ class MembershipRollout:
     def _reload(self, machine: SimMachine, config: ClusterConfig, attempts: int = 0) -> None:
         if machine.config is config or config is not self.config:
             return
+        if attempts == MAX_RELOAD_ATTEMPTS:  # a node that an earlier list has removed may have booted again
+            for node in self.world.machines:
+                if node.name not in config.nodes:
+                    self._shut_down_removed(node, config)
         removed_stopped = all(node.pulse is None or node.name in config.nodes for node in self.world.machines)
         if attempts % MAX_RELOAD_ATTEMPTS == MAX_RELOAD_ATTEMPTS - 1 and removed_stopped:
             self.world.checker.count("stopped and started")
