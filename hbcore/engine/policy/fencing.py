@@ -355,6 +355,10 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
         suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
+        # A voter that has rebooted lacks the server's last report. It needs a proof, but may not be entitled to fence.
+        claimed_ns = now_ns - group.election.since_ns if group.election.vote == state.node_name else 0
+        if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name not in state.config.witnesses:
+            suspects.add(peer.name)
         return peer.name in suspects and all(
             state.peers[node].left or (node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns)
             for node in suspects

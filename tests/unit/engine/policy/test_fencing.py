@@ -128,6 +128,20 @@ def test_late_standby_does_not_fence_in_the_turn_of_an_owner_that_has_released_u
     assert (sim.checker.counts["fencing"], sim.checker.violations) == (1, [])
 
 
+@pytest.mark.system
+def test_lost_standby_is_fenced_if_a_rebooted_witness_withholds_its_vote() -> None:
+    sim = MajoritySim(with_watchdog(with_fence_devices(build_cluster(3, 1, witnesses=1, exclusive_groups=1))))
+    sim.node(2).can_boot = False
+    sim.node(2).power_off()
+    sim.run(2)
+    sim.node(3).power_off()
+    sim.run(10)
+    assert sim.owners(DATABASE) == []
+    sim.node(3).boot()
+    sim.run(20)
+    assert (fence_count(sim), sim.owners(DATABASE)) == (1, ["node1"])
+
+
 def with_fence_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
     return replace(config, timing=replace(config.timing, grace_ns=SECOND, fence_delay_ns=seconds * SECOND))
 
