@@ -144,7 +144,10 @@ class SimConfigFollower:
             return False
         if version.files == self.files:  # an operator has put them here
             self._checker.give_up(head.files, self.files)
-        self._checker.on_commit(self.machine, head, version)
+        # Edited files that replace diverged histories can follow an intermediate version with either one's contents.
+        is_intermediate = ConfigVersion(version.number - 1, version.files.digest) in version.ancestors
+        pending = self.files.changes if self.has_edits and is_intermediate else frozenset()
+        self._checker.on_commit(self.machine, head, version, pending)
         if not self.has_edits:
             self.files = version.files
         self.history += [entry for entry in missed if entry.number > head.number]

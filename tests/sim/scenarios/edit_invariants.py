@@ -39,12 +39,15 @@ class EditChecker(MajorityChecker):
         """Note that an operator has deliberately replaced `old` with `new`."""
         self._given_up |= old.changes - new.changes
 
-    def on_commit(self, machine: SimMachine, old: SimVersion, new: SimVersion) -> None:
+    def on_commit(
+        self, machine: SimMachine, old: SimVersion, new: SimVersion, pending: frozenset[int] = frozenset()
+    ) -> None:
+        """Check a commit. The `pending` changes remain in edited files, which are to be committed next."""
         self._commits[machine.name, new.files.digest] += 1
         if self._commits[machine.name, new.files.digest] == MAX_EQUAL_COMMITS + 1:
             self._record_violation("L5", "", f"{machine.name} keeps committing the same files")
         self.world.log_event(machine.name, "config-synced", "info", ("version", describe_version(new)))
-        if lost := old.files.changes - new.files.changes - self._given_up:
+        if lost := old.files.changes - new.files.changes - pending - self._given_up:
             self._record_violation("C1", "", f"{machine.name} dropped the changes {sorted(lost)}")
 
     def on_structural_command(self, parent: ClusterConfig) -> None:

@@ -11,6 +11,7 @@ confirmation is true.
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -472,6 +473,10 @@ class EditScenario:
         victim.can_boot = False
         world.crash(victim, "power")
         groups = newest.config.groups
+        known = Counter(group.name for peer in victim.peers for group in peer.config.groups)
+        if world.config.uses_majority and any(2 * known[group.name] <= len(self.nodes) for group in groups):
+            for node in self.nodes:  # a node must fetch a new group before it can vote for it (docs/guide/limits.md)
+                node.has_tunnel = True
         recovery.require_stable(
             world, lambda: all(any(is_serving(peer, group) for peer in victim.peers) for group in groups)
         )
