@@ -108,7 +108,7 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def release(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
-    if state.is_omitted(group.name):  # it is to start here again
+    if not state.is_enabled(group.name):  # this is no handover, so it may start here again
         return
     if not group.checks.failing:  # such a node defers to healthy ones anyway, and is needed if they fail too
         group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns

@@ -644,3 +644,15 @@ def test_failback_setting_applies_per_group() -> None:
     sim.node(2).boot()
     sim.run(4)
     assert (sim.owners("httpd0"), sim.owners("httpd1")) == (["node3"], ["node2"])
+
+
+def test_group_that_is_started_right_after_its_stop_stays_on_its_preferred_node() -> None:
+    sim = MajoritySim(build_cluster(3))
+    assert sim.node(1).run_command("group-stop", "", "httpd0") == ""
+    while not sim.checker.counts["group-stopped"]:
+        sim.run(0.01)
+    assert sim.node(1).run_command("group-start", "", "httpd0") == ""
+    sim.run(2)
+    assert sim.owners() == ["node1"]
+    assert not sim.checker.counts["moving"]
+    assert not sim.checker.counts["handed-over"]
