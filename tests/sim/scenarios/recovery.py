@@ -131,6 +131,19 @@ def disable_unstoppable_services(world: SimWorld) -> bool:
     return is_blocked
 
 
+def reset_unprobed_node(machine: SimMachine) -> None:
+    """Disable a service that has started at boot beside a missing agent, and reset the node (docs/guide/limits.md)."""
+    if machine.engine is None:
+        return
+    started = {name for name, _ in machine.kernel.services & machine.world.enabled_services}
+    lacking = {name for (name, _), agent in machine.agents.items() if agent.is_missing}
+    groups = [machine.engine.state.groups[name] for name in started & lacking]
+    if any(group.phase is GroupPhase.PROBING and group.lifecycle.is_stray for group in groups):
+        machine.starts_enabled_services = False
+        machine.power_off()
+        machine.boot()
+
+
 def end_damping(machine: SimMachine) -> None:
     """Clean up the flapping groups that must leave the machine for a dependent's fault (docs/decisions/0054)."""
     if machine.engine is None:
