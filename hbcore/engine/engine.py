@@ -192,7 +192,7 @@ class Engine:
         self._probe_seq = 0
         self._last_report: NodeReport | None = None
         self._last_report_ns = 0
-        self._last_leases = SetLeases(())
+        self._last_leases = SetLeases((), at_risk=None)  # a new pulse process feeds no watchdog until it is told more
         self._shutdown_emitted = False
         for group in self.state.groups.values():
             group.election.withdraw_if_unlisted(config.nodes)
@@ -673,7 +673,7 @@ class Engine:
         if not awake and not due and state.groups:
             return
         leases = node_report.build_leases(self._snapshots.values())
-        if leases != self._last_leases:
+        if leases != self._last_leases and not state.is_witness:  # it holds none, and must not arm its watchdog
             self._last_leases = leases
             out.append(leases)
         message, previous = node_report.build_report(state, self._snapshots.values(), now_ns), self._last_report

@@ -376,3 +376,14 @@ def test_manually_removed_owner_blocks_its_exclusive_group_until_cleared() -> No
         assert sim.node(number).run_command("cleanup", "", DATABASE) == ""
     sim.run(2)
     assert sim.owners(DATABASE) == ["node2"]
+
+
+@pytest.mark.system
+def test_witness_is_not_reset_if_pulse_crashes_after_a_maintenance() -> None:
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, witnesses=1, exclusive_groups=1)))
+    for verb in ("maintenance-on", "maintenance-off"):
+        assert sim.node(1).run_command(verb) == ""
+        sim.run(2)
+    sim.node(3).kill_pulse()
+    sim.run(12)
+    assert sim.checker.counts["restarted by the watchdog"] == 0
