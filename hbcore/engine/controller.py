@@ -650,6 +650,7 @@ def _has_fault(group: Group) -> bool | None:
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
     """Stop the remaining resources of a group that pulse released while the daemon was unresponsive."""
     select_policy(state).forfeit(state, group, epoch, now_ns)
+    delayed_takeover.end_reservation(state, group, OwnershipLoss.LEASE_EXPIRED, now_ns)  # a pair reserves it
     if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE):
         group.log.add("abandoned", "error", "failure")
         group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")

@@ -787,6 +787,8 @@ class EngineState:
             and now_ns - self.peer.report_as_of_ns <= min(deadtime_ns, self.peer.deadtime_ns or deadtime_ns)
             and peer_report is not None
             and peer_report.ownership is OwnershipState.RELEASED
+            # Pulse's release for a failed daemon is a loss of the owner, to which a delayed failover applies.
+            and not (group.definition.takeover_delay_ns and self.peer.report.mode is NodeMode.UNMANAGED)
             and peer_report.epoch > group.ownership.epoch
         )
 

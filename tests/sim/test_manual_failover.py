@@ -360,3 +360,16 @@ def test_owner_whose_first_daemon_crashes_at_boot_keeps_the_group() -> None:
     sim.node(1).boot()
     sim.run(8)
     assert sim.owners(DATABASE) == []
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("is_approved", [False, True])
+def test_hung_daemon_of_a_pair_causes_a_takeover_only_with_approval(is_approved: bool) -> None:
+    sim = start_on_node2("pair", WEB, MANUAL_TAKEOVER)
+    sim.node(2).hang_daemon()
+    sim.run(5)
+    assert sim.owners(WEB) == []
+    if is_approved:
+        assert sim.node(1).run_command("group-start", "", WEB) == ""
+    sim.run(15)
+    assert sim.owners(WEB) == ["node1" if is_approved else "node2"]

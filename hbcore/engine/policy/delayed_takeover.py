@@ -24,7 +24,7 @@ from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
 from hbcore.model.override import Override
 
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
@@ -79,14 +79,17 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
     """Reserve a group with manual failover that this node owned until a crash, isolation, maintenance or edit."""
-    if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
-        return
-    if _get_reservation(state, group) or not state.is_wanted(group.name):
+    if (
+        group.definition.takeover_delay_ns != MANUAL_TAKEOVER
+        or _get_reservation(state, group)
+        or not state.is_wanted(group.name)
+    ):
         return
     ended = state.overrides.get(RESERVED_OVERRIDE, group.name)
     version = ended.version + 1 if ended else 1  # the lowest, so that a takeover approved meanwhile outranks it
-    node = state.node_name
-    state.overrides.merge([Override(RESERVED_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
+    state.overrides.merge(
+        [Override(RESERVED_OVERRIDE, group.name, state.node_name, version, state.unix_s(now_ns), by=state.node_name)]
+    )
 
 
 def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -243,8 +246,12 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
     reports = state.peer_reports(group)
     newest_epoch = max([group.ownership.epoch, *(report.epoch for report in reports.values())])
     for name, peer in state.peers.items():
+        is_abandoned = peer.report.mode is NodeMode.UNMANAGED and not state.uses_majority and not group.is_owner
         if name in reports:
-            was_owner = reports[name].ownership is OwnershipState.HOLDS and reports[name].epoch == newest_epoch
+            was_owner = reports[name].epoch == newest_epoch and (
+                reports[name].ownership is OwnershipState.HOLDS
+                or (reports[name].ownership is OwnershipState.RELEASED and is_abandoned)
+            )
         else:
             was_owner = not state.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
         if was_owner and peer.state(now_ns) is PeerState.LOST:
