@@ -400,6 +400,8 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
         machine.power_off()
         machine.kernel.stored = snapshot
         scenario.checker.rolled_back |= {machine.name}
+        if len(scenario.checker.rolled_back) == len(scenario.world.machines):
+            scenario.checker.in_maintenance = ()  # no disk may have it anymore (safety.md 14)
         machine.boot()
 
     scenario.world.schedule(rng.duration_ns(1_000, 8_000), restore)
