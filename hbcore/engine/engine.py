@@ -182,6 +182,9 @@ class Engine:
         outages = {report.group for report in snapshot.report.groups if report.in_outage}
         for group in self.state.groups.values():
             group.in_outage |= group.wire_id in outages
+            group.election.withdraw_if_unlisted(config.nodes)
+            if not config.uses_majority:  # a pair would keep its last vote forever, wherever the group moves
+                group.election.withdraw()
         for name in config.pings:
             self.state.add_connectivity_check(name, now_ns)
         self.pending_commands: dict[int, postconditions.PendingCommand] = {}
@@ -194,23 +197,13 @@ class Engine:
         self._last_report_ns = 0
         self._last_leases = SetLeases((), at_risk=None)  # a new pulse process feeds no watchdog until it is told more
         self._shutdown_emitted = False
-        for group in self.state.groups.values():
-            group.election.withdraw_if_unlisted(config.nodes)
-            if not config.uses_majority:  # a pair would keep its last vote forever, wherever the group moves
-                group.election.withdraw()
         for peer in peers.values():
             self.state.overrides.receive(peer.report.overrides, self.state.unix_s(now_ns))
         self._logged_peer_states = {name: _infer_logged_state(self.state, name, snapshot) for name in peers}
         if config.uses_majority:
             self._restore_votes(snapshot.votes, now_ns, resumed=resumed)
         else:
-            ownership_transfer.inherit_ownership(self.state, snapshot)
-            # A resumed daemon does this too, because the first one may have crashed before it stored a reservation.
-            for group in self.state.groups.values():
-                is_latest = group.ownership.epoch >= ownership_transfer.peer_epoch(self.state, group)
-                is_interrupted = not group.ownership.inheritable and not group.lifecycle.is_managed
-                if group.ownership.assigned and is_latest and is_interrupted:
-                    delayed_takeover.reserve_as_last_owner(self.state, group, now_ns)
+            self._restore_pair_ownership(snapshot, now_ns)
         self._deadline_ns = now_ns
         self._reset_caches()
 
@@ -229,6 +222,18 @@ class Engine:
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
         reconcile.configure_groups(state, now_ns)
+
+    def _restore_pair_ownership(self, snapshot: PulseSnapshot, now_ns: int) -> None:
+        """Inherit the previous daemon's groups, and reserve the manual ones whose ownership was interrupted.
+
+        A resumed daemon reserves them too, because the first one may have crashed before it stored the reservation.
+        """
+        ownership_transfer.inherit_ownership(self.state, snapshot)
+        for group in self.state.groups.values():
+            is_latest = group.ownership.epoch >= ownership_transfer.peer_epoch(self.state, group)
+            is_interrupted = not group.ownership.inheritable and not group.lifecycle.is_managed
+            if group.ownership.assigned and is_latest and is_interrupted:
+                delayed_takeover.reserve_as_last_owner(self.state, group, now_ns)
 
     def load_config(self, config: ClusterConfig, now_ns: int) -> None:
         """Switch to a configuration with the same nodes, links and timing. The following steps reconcile the groups.

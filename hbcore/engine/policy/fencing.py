@@ -221,17 +221,17 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         attempt.due_since_ns = 0
         return None
     attempt.due_since_ns = attempt.due_since_ns or now_ns
-    cause = causes[0][1]
+    first_group, cause = causes[0]
     turn_ns = attempt.due_since_ns
     if state.uses_majority:
         waiting = [group for group, _ in causes]
         turn_ns += _turn_delay_ns(state, peer, waiting, now_ns)
     elif cause is FenceCause.REPLICA and not peer.left:
         # DRBD may have noticed late, but the peer's head start began with its silence.
-        overdue_ns = state.unreachable_for_ns(peer, causes[0][0], now_ns) - peer.grace_ns
-        turn_ns = _race_turn_ns(state, peer, now_ns - overdue_ns)
+        overdue_ns = state.unreachable_for_ns(peer, first_group, now_ns) - peer.grace_ns
+        turn_ns = _race_turn_ns(state, peer, first_group, now_ns - overdue_ns)
     elif cause in (FenceCause.SILENT, FenceCause.DEAF):
-        turn_ns = _race_turn_ns(state, peer, attempt.due_since_ns)
+        turn_ns = _race_turn_ns(state, peer, first_group, attempt.due_since_ns)
     return cause if now_ns >= max(attempt.retry_ns, turn_ns) else None
 
 
@@ -466,11 +466,12 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
 
 
-def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
-    """Return when this node may fence its only peer, if the race between them began at `start_ns` (safety.md 11.4).
+def _race_turn_ns(state: EngineState, peer: PeerView, group: Group, start_ns: int) -> int:
+    """Return when this node may fence its only peer for `group`, if their race began at `start_ns` (safety.md 11.4).
 
     The first two turns are assigned by the number of exclusive groups that each node holds. A node takes one of them
-    only if the peer knows its count, so two nodes that both do have compared the same numbers.
+    only if the peer knows its count, so two nodes that both do have compared the same numbers. It must also be
+    punctual: the peer may have released a group unheard, and then takes one of the later turns.
     """
     if not peer.heard_ns:  # it is only queried for its power state
         return start_ns
@@ -479,13 +480,12 @@ def _race_turn_ns(state: EngineState, peer: PeerView, start_ns: int) -> int:
     round_ns = 2 * delay_ns
     earliest_ns = start_ns + round_ns
     if _is_count_shared(state, peer):
-        punctual_ns = origin_ns + peer.grace_ns + delay_ns // RACE_SKEW_DIVISOR
         has_one_owner = bool(peer.fence_attempt.held_count) != bool(_count_peer_groups(state, peer))
+        tolerance_ns = delay_ns if has_one_owner else delay_ns // RACE_SKEW_DIVISOR
+        punctual_ns = origin_ns + peer.grace_ns + tolerance_ns
         turn_ns = start_ns if _wins_by_count(state, peer) else start_ns + delay_ns
-        # The owner may have released its groups unheard, and then takes a later turn. An approval does not wait for it.
-        needs_approval = any(group.definition.takeover_delay_ns for group in state.groups.values())
-        may_go_first = has_one_owner and (needs_approval or start_ns <= origin_ns + peer.grace_ns + delay_ns)
-        if may_go_first or start_ns <= punctual_ns:
+        # A delayed or manual takeover is always late, and has waited long enough.
+        if start_ns <= punctual_ns or (has_one_owner and group.definition.takeover_delay_ns):
             return turn_ns
         earliest_ns = turn_ns if has_one_owner else max(start_ns, punctual_ns + round_ns)
     # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose

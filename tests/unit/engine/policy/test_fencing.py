@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.engine.membership import off
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
@@ -113,8 +113,12 @@ def test_lost_pings_do_not_cancel_out_the_fence_delay() -> None:
 
 
 @pytest.mark.system
-def test_late_standby_does_not_fence_in_the_turn_of_an_owner_that_has_released_unheard() -> None:
-    sim = MajoritySim(with_ping_node(with_fence_devices(build_cluster(2, 1, exclusive_groups=1))))
+@pytest.mark.parametrize("has_manual_group", [False, True])
+def test_late_standby_does_not_fence_in_the_turn_of_an_owner_that_has_released_unheard(has_manual_group: bool) -> None:
+    pair = with_ping_node(with_fence_devices(build_cluster(2, 2, exclusive_groups=2)))
+    database, other = pair.groups
+    manual = replace(other, prefer=database.prefer, takeover_delay_ns=MANUAL_TAKEOVER)
+    sim = MajoritySim(replace(pair, groups=(database, manual) if has_manual_group else (database,)))
     world = sim.world
     assert sim.owners(DATABASE) == ["node1"]
     world.power_off_delay_ns = 5 * SECOND
