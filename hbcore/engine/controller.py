@@ -537,8 +537,8 @@ def _stop_before_primary(state: EngineState, group: Group, now_ns: int) -> None:
     elif group.phase in ACTIVE_PHASES or (group.phase is GroupPhase.CLAIMING and lifecycle.has_instance):
         reason = dependents.find_stop_reason(state, group)
         group.log.add("group-stopping", kind="stop", why=reason)
-        if group.is_owner:
-            lifecycle.begin_stop(now_ns, AfterStop.KEEP, reason)
+        if group.is_owner:  # a node that is cut off could not hand the stopped group over later
+            lifecycle.begin_stop(now_ns, AfterStop.RELEASE if reason in FINAL_LOSSES else AfterStop.KEEP, reason)
         else:
             _stop_unowned(state, group, reason, now_ns)
 

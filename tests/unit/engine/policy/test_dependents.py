@@ -16,7 +16,7 @@ from hbcore.model.timing import PROFILES
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices
+from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 from tests.support.sim.health_observer import status_of
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.placement_cases import get_engine
@@ -338,3 +338,17 @@ def test_dependent_does_not_restart_on_storage_that_was_unmounted_in_maintenance
     assert sim.run(5) == []
     sim.command(CommandVerb.MAINTENANCE_OFF, DISK)
     assert sim.run() == ["-db@node1", *starts("node1")]
+
+
+@pytest.mark.system
+def test_exclusive_dependent_follows_its_primary_from_a_node_that_receives_nothing() -> None:
+    config = with_constraint(with_ping_node(build_cluster(2, 2)), "runs_with", "starts_after")
+    primary, dependent = config.groups
+    world = SimWorld(replace(config, groups=(primary, replace(dependent, exclusive=True))), MajorityChecker())
+    for machine in world.machines:
+        machine.boot()
+    world.run(3)
+    assert world.active_nodes(DB) == [0]
+    world.network.interface_faults[0, "eth0"] = "no-rx"
+    world.run(20)
+    assert (world.active_nodes(DB), world.checker.violations) == ([1], [])
