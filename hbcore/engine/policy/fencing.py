@@ -275,7 +275,7 @@ def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, n
     if not group.definition.runs_with or report is None or not report.is_blocked:
         return set()
     primary = influence.find_primary(state, group)
-    if primary.definition.takeover_delay_ns:
+    if primary.definition.takeover_delay_ns or primary.phase is GroupPhase.BLOCKED:  # it would not start here
         return set()
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
         return {Blocker.TOGETHER}

@@ -352,3 +352,20 @@ def test_exclusive_dependent_follows_its_primary_from_a_node_that_receives_nothi
     world.network.interface_faults[0, "eth0"] = "no-rx"
     world.run(20)
     assert (world.active_nodes(DB), world.checker.violations) == ([1], [])
+
+
+@pytest.mark.system
+def test_node_whose_primary_is_blocked_does_not_keep_fencing_for_a_dependent() -> None:
+    chain = Chain((2, 0), fencing=True, exclusive=(DISK, DB, APP))
+    disk, database, app = chain.config.groups
+    volume = Resource("volume", "script", "volume")
+    disk = replace(disk, resources=(disk.resources[0], volume, disk.resources[1]))
+    chain.edit(disk, replace(database, starts_after=()), app)
+    chain.run()
+    chain.command(CommandVerb.MOVE, DISK, "node2")
+    chain.run()
+    for machine in chain.world.machines:
+        machine.can_boot = True
+        machine.agents = dict.fromkeys(SERVICES.items(), AgentBehavior(failing=frozenset({"status", "stop"})))
+    chain.run(90)
+    assert chain.checker.counts["powered off by fencing"] == 1
