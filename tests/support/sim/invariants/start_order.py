@@ -113,7 +113,9 @@ def find_lost_predecessor(history: WorldHistory, machine: SimMachine, start: Run
         return ""
     resources = record.definition.resources
     earlier = (one.name for one in resources[: resources.index(start.resource)] if one.is_service)
-    dead = (name for name in earlier if not _is_running(machine, start.group, name))
+    # "Stopped" is no failure during the settle time, even if a new daemon's probe asks before the group has started.
+    settling = {entry.name for entry in record.resources if entry.is_settling}
+    dead = (name for name in earlier if name not in settling and not _is_running(machine, start.group, name))
     return next((name for name in dead if (start.group, name) in history.nodes[machine].found_dead), "")
 
 
