@@ -79,17 +79,14 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
     """Reserve a group with manual failover that this node owned until a crash, isolation, maintenance or edit."""
-    if (
-        group.definition.takeover_delay_ns != MANUAL_TAKEOVER
-        or _get_reservation(state, group)
-        or not state.is_wanted(group.name)
-    ):
+    if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
+        return
+    if _get_reservation(state, group) or not state.is_wanted(group.name):
         return
     ended = state.overrides.get(RESERVED_OVERRIDE, group.name)
     version = ended.version + 1 if ended else 1  # the lowest, so that a takeover approved meanwhile outranks it
-    state.overrides.merge(
-        [Override(RESERVED_OVERRIDE, group.name, state.node_name, version, state.unix_s(now_ns), by=state.node_name)]
-    )
+    node = state.node_name
+    state.overrides.merge([Override(RESERVED_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
 
 
 def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
