@@ -7,6 +7,7 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES
@@ -349,6 +350,24 @@ def test_service_that_is_enabled_at_boot_does_not_move_the_group(group: str) -> 
     sim.run(5)
     assert sim.owners(group) == ["node2"]
     assert not sim.node(1).kernel.services
+
+
+@pytest.mark.system
+def test_standby_that_boots_with_a_stray_copy_and_without_a_network_reserves_nothing() -> None:
+    sim = start_on_node2("pair", DATABASE, MANUAL_TAKEOVER)
+    services = set(sim.node(2).kernel.services)
+    black_out(sim)
+    sim.world.network.interface_faults[0, "eth0"] = "silent"
+    sim.node(1).kernel.services |= services
+    sim.node(1).boot()
+    sim.run(10)
+    assert not sim.node(1).kernel.services
+    stored = sim.node(1).kernel.stored.overrides
+    assert "node1" not in [item.value for item in stored if item.kind == RESERVED_OVERRIDE]
+    sim.world.network.interface_faults.clear()
+    sim.node(2).boot()
+    sim.run(10)
+    assert sim.owners(DATABASE) == ["node2"]
 
 
 def test_owner_whose_first_daemon_crashes_at_boot_keeps_the_group() -> None:
