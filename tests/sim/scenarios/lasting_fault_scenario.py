@@ -312,6 +312,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
         if world.now > remedy_ns:
             recovery.disable_unstoppable_services(world)
             recovery.reset_unprobed_node(victim)
+            recovery.power_off_obstructing_node(victim)
             recovery.end_damping(victim)
         if world.now > operator_ns:
             recovery.confirm_missed_departures(world)

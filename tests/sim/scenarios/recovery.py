@@ -102,7 +102,8 @@ def end_overrides(world: SimWorld) -> bool:
                 if not maintenance.ending:
                     machine.run_command(CommandVerb.MAINTENANCE_OFF)
                 elif sum(world.has_resources(one, name) for one in world.machines) > 1:  # it prevents the end
-                    machine.kernel.services -= {key for key in world.enabled_services if key[0] == name}
+                    surplus = world.enabled_services | world.checker.history.nodes[machine].failed_stops
+                    machine.kernel.services -= {key for key in surplus if key[0] == name}
             if not state.is_enabled(name):
                 is_done = False
                 if not world.active_nodes(name) and not any(other.is_enabled(name) for other in states.values()):
@@ -144,6 +145,20 @@ def reset_unprobed_node(machine: SimMachine) -> None:
         machine.boot()
 
 
+def power_off_obstructing_node(machine: SimMachine) -> None:
+    """Power off a deaf or mute node of a pair whose new daemon keeps a non-exclusive group (docs/guide/limits.md)."""
+    if machine.engine is None or machine.config.uses_majority:
+        return
+    has_path = machine.world.network.has_heartbeat_path
+    is_deaf = not has_path(machine.peer.index, machine.index)
+    is_mute = not has_path(machine.index, machine.peer.index)
+    for group in machine.engine.state.groups.values():
+        is_kept = is_deaf or (is_mute and group.definition.takeover_delay_ns)
+        if is_kept and group.phase is GroupPhase.FOUND and not group.exclusive:
+            machine.power_off()
+            return
+
+
 def end_damping(machine: SimMachine) -> None:
     """Clean up the flapping groups that must leave the machine for a dependent's fault (docs/decisions/0054)."""
     if machine.engine is None:
@@ -156,9 +171,16 @@ def end_damping(machine: SimMachine) -> None:
 
 
 def stop_abandoned_services(world: SimWorld) -> None:
-    """Stop the services that a non-exclusive group has left behind for lack of an agent (docs/guide/resources.md)."""
+    """Stop the services that a non-exclusive group has left behind (docs/guide/resources.md).
+
+    Either their agent was missing, or its status said "stopped" after a failed stop.
+    """
+    history = world.checker.history
     for machine in world.machines:
-        machine.kernel.services -= world.checker.history.list_abandoned(machine)
+        kernel = machine.kernel
+        released = {group.name for group in machine.config.groups if not group.exclusive} - kernel.records.keys()
+        hidden = kernel.closed_services & history.nodes[machine].failed_stops
+        kernel.services -= history.list_abandoned(machine) | {key for key in hidden if key[0] in released}
 
 
 def confirm_missed_departures(world: SimWorld) -> None:
