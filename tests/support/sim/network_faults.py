@@ -65,8 +65,9 @@ def _drop_input(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
 
 def _fail_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """Break a NIC. `detail` is "down", "silent", "no-tx" or "no-rx"."""
+    previous_fault = world.network.interface_faults.get((machine.index, fault.device))
     world.network.interface_faults[machine.index, fault.device] = fault.detail
-    if fault.detail == "down":
+    if "down" in (previous_fault, fault.detail):
         report_carrier(machine, fault.device)
     return lambda: restore_interface(world, machine, fault.device)
 

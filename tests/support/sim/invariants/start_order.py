@@ -6,7 +6,7 @@ its absence counts only if the cluster has stopped it or, in random runs, has be
 A group that is reported as stopped may start on a peer. It must therefore have no resource that may be running.
 
 No service stops under an ordered dependent that the cluster has started, and no such dependent starts after that stop
-(docs/decisions/0057). Only a primary without storage may proceed once the dependent's stop has failed.
+(docs/decisions/0057). Only a primary without storage may proceed if the dependent cannot be stopped.
 """
 
 from __future__ import annotations
@@ -63,8 +63,7 @@ class StartOrderChecker:
         for name, record in machine.kernel.records.items():
             if all(primary.name != stop.group for primary in _iter_primaries(engine, name)):
                 continue
-            lifecycle = engine.state.groups[name].lifecycle
-            if not has_storage and (lifecycle.has_failed_stop or lifecycle.phase is GroupPhase.BLOCKED):
+            if not has_storage and _cannot_stop(machine, engine, name):
                 continue
             for entry in record.resources:
                 is_managed = entry.stage not in (RecordStage.SUSPECTED, RecordStage.FOUND)
@@ -117,6 +116,15 @@ def find_lost_predecessor(history: WorldHistory, machine: SimMachine, start: Run
     settling = {entry.name for entry in record.resources if entry.is_settling}
     dead = (name for name in earlier if name not in settling and not _is_running(machine, start.group, name))
     return next((name for name in dead if (start.group, name) in history.nodes[machine].found_dead), "")
+
+
+def _cannot_stop(machine: SimMachine, engine: Engine, name: str) -> bool:
+    """True if the group's stop has failed, or a maintenance forbids that stop during a shutdown."""
+    group = engine.state.groups[name]
+    strict = machine.world.checker.strict
+    if strict is not None and strict.history.nodes[machine].has_failed_stop(name):  # even if it is being repeated
+        return True
+    return group.lifecycle.has_failed_stop or group.phase is GroupPhase.BLOCKED or (group.frozen and machine.leaving)
 
 
 def _iter_primaries(engine: Engine, name: str) -> Iterator[GroupDef]:
