@@ -195,7 +195,7 @@ class Engine:
         self._probe_seq = 0
         self._last_report: NodeReport | None = None
         self._last_report_ns = 0
-        self._last_leases = SetLeases((), at_risk=None)  # a new pulse process feeds no watchdog until it is told more
+        self._last_leases = SetLeases((), at_risk=None)  # pulse's initial state, in which it feeds no watchdog
         self._shutdown_emitted = False
         for peer in peers.values():
             self.state.overrides.receive(peer.report.overrides, self.state.unix_s(now_ns))
@@ -226,7 +226,7 @@ class Engine:
     def _restore_pair_ownership(self, snapshot: PulseSnapshot, now_ns: int) -> None:
         """Inherit the previous daemon's groups, and reserve the manual ones whose ownership was interrupted.
 
-        A resumed daemon reserves them too, because the first one may have crashed before it stored the reservation.
+        This runs at every daemon start, because the previous daemon may have crashed before storing a reservation.
         """
         ownership_transfer.inherit_ownership(self.state, snapshot)
         for group in self.state.groups.values():

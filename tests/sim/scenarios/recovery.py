@@ -117,8 +117,8 @@ def end_overrides(world: SimWorld) -> bool:
 def disable_unstoppable_services(world: SimWorld) -> bool:
     """Disable the services that start at boot if a node has failed to stop such a copy, and return True if so.
 
-    That node is otherwise fenced after every boot (docs/guide/limits.md). A copy that it has adopted and then failed to
-    complete needs no operator, because it is not adopted again.
+    That node is otherwise fenced after every boot (docs/guide/limits.md). A partly running group whose start has
+    failed needs no intervention, because the node does not adopt it again.
     """
     is_blocked = any(
         group.phase is GroupPhase.BLOCKED and (group.lifecycle.is_stray or not group.lifecycle.failed)

@@ -23,7 +23,7 @@ from tests.support.sim.swarm import Swarm
 
 TOPOLOGIES = {(2, 0): 6.0, (3, 1): 1.0, (3, 0): 1.0}  # (nodes, witnesses): weight
 STEPS = 12
-FAILURE_CHANCE = 0.25  # of each start and stop, on each server
+FAILURE_CHANCE = 0.25  # the probability that an agent's start or stop fails, drawn separately for each server
 
 
 def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
