@@ -293,8 +293,7 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
     """Start, recover, move or stop a group that this node owns."""
     if group.phase in UNSTARTED_PHASES and _must_wait_for_maintenance(state, group, now_ns):
         # A new daemon resumes monitoring a group whose maintenance is still pending. That starts nothing.
-        has_kept_running = group.lifecycle.fully_running and group.lifecycle.is_managed
-        if group.phase is GroupPhase.FOUND and has_kept_running and group.ownership.acquired_by != maintenance.ADOPTED:
+        if group.has_kept_running and group.ownership.acquired_by != maintenance.ADOPTED:
             _start(state, group, now_ns)
         return
     if group.is_removed and group.phase in ACTIVE_PHASES:  # its stop has to wait

@@ -206,6 +206,11 @@ class Group:
         return self.ownership.is_owner
 
     @property
+    def has_kept_running(self) -> bool:
+        """True if a new daemon has found the group running completely, as the cluster had started it."""
+        return self.phase is GroupPhase.FOUND and self.lifecycle.is_managed and self.lifecycle.fully_running
+
+    @property
     def frozen(self) -> bool:
         """True while this node leaves the group alone, because it is in maintenance. It then has no owner or lease."""
         return self.phase is GroupPhase.MAINTENANCE

@@ -290,9 +290,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, no
     Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
     restarts a resource while its peer is lost (docs/decisions/0010).
     """
-    lifecycle = group.lifecycle
-    has_kept_running = group.phase is GroupPhase.FOUND and lifecycle.is_managed and lifecycle.fully_running
-    if not has_kept_running or not group.ownership.assigned or group.takeover_delayed:
+    if not group.has_kept_running or not group.ownership.assigned or group.takeover_delayed:
         return False
     if state.peer.heard_ns or _find_startup_doubt(state, now_ns):
         return False
