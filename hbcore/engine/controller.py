@@ -536,8 +536,10 @@ def _stop_before_primary(state: EngineState, group: Group, now_ns: int) -> None:
     elif group.phase in ACTIVE_PHASES or (group.phase is GroupPhase.CLAIMING and lifecycle.has_instance):
         reason = dependents.find_stop_reason(state, group)
         group.log.add("group-stopping", kind="stop", why=reason)
-        if group.is_owner:  # a node that is cut off could not hand the stopped group over later
-            lifecycle.begin_stop(now_ns, AfterStop.RELEASE if reason in FINAL_LOSSES else AfterStop.KEEP, reason)
+        if group.is_owner:
+            # A node that is cut off could not hand the stopped group over later. A lone survivor has no need to.
+            must_release = reason in FINAL_LOSSES and not group.settled
+            lifecycle.begin_stop(now_ns, AfterStop.RELEASE if must_release else AfterStop.KEEP, reason)
         else:
             _stop_unowned(state, group, reason, now_ns)
 

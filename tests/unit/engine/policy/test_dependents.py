@@ -340,8 +340,7 @@ def test_dependent_does_not_restart_on_storage_that_was_unmounted_in_maintenance
     assert sim.run() == ["-db@node1", *starts("node1")]
 
 
-@pytest.mark.system
-def test_exclusive_dependent_follows_its_primary_from_a_node_that_receives_nothing() -> None:
+def start_pair_with_exclusive_dependent() -> SimWorld:
     config = with_constraint(with_ping_node(build_cluster(2, 2)), "runs_with", "starts_after")
     primary, dependent = config.groups
     world = SimWorld(replace(config, groups=(primary, replace(dependent, exclusive=True))), MajorityChecker())
@@ -349,9 +348,28 @@ def test_exclusive_dependent_follows_its_primary_from_a_node_that_receives_nothi
         machine.boot()
     world.run(3)
     assert world.active_nodes(DB) == [0]
+    return world
+
+
+@pytest.mark.system
+def test_exclusive_dependent_follows_its_primary_from_a_node_that_receives_nothing() -> None:
+    world = start_pair_with_exclusive_dependent()
     world.network.interface_faults[0, "eth0"] = "no-rx"
     world.run(20)
     assert (world.active_nodes(DB), world.checker.violations) == ([1], [])
+
+
+@pytest.mark.system
+def test_lone_survivor_restarts_an_exclusive_dependent_after_a_network_outage() -> None:
+    world = start_pair_with_exclusive_dependent()
+    world.machines[1].can_boot = False
+    world.machines[1].power_off()
+    world.run(8)
+    world.network.interface_faults[0, "eth0"] = "silent"
+    world.run(2)
+    world.network.interface_faults.clear()
+    world.run(4)
+    assert (world.active_nodes(DB), world.checker.violations) == ([0], [])
 
 
 @pytest.mark.system
