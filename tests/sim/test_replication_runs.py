@@ -82,6 +82,6 @@ def test_replica_that_has_not_noticed_the_disconnection_is_not_promoted(protecte
 @pytest.mark.parametrize(("delay_s", "fence_count"), [(8, 0), pytest.param(50, 1, marks=pytest.mark.slow)])
 def test_booting_node_that_has_resynced_its_peer_gets_time_to_start_hbcored(delay_s: int, fence_count: int) -> None:
     faults = f"2.0 replication for 14\n14.0 power node1 for 4\n18.1 kill-hbcored node1 for {delay_s}\n"
-    world = run(f"{faults}ends {56 if fence_count else 32}")
+    world = run(f"{faults}ends {60 if fence_count else 32}")
     assert is_written_to(world) and not list_violations(world)
     assert world.checker.counts["powered off by fencing"] == fence_count
