@@ -537,7 +537,8 @@ def _stop_before_primary(state: EngineState, group: Group, now_ns: int) -> None:
         reason = dependents.find_stop_reason(state, group)
         group.log.add("group-stopping", kind="stop", why=reason)
         if group.is_owner:
-            # A node that is cut off could not hand the stopped group over later. A lone survivor has no need to.
+            # An isolated node cannot hand the group over later, so it releases the group now. If the peer was
+            # already lost, no other node can take over, and a release would only delay the restart.
             must_release = reason in FINAL_LOSSES and not group.settled
             lifecycle.begin_stop(now_ns, AfterStop.RELEASE if must_release else AfterStop.KEEP, reason)
         else:

@@ -207,7 +207,7 @@ class Group:
 
     @property
     def has_kept_running(self) -> bool:
-        """True if a new daemon has found the group running completely, as the cluster had started it."""
+        """True if the probe found all resources running, and the cluster was already managing them."""
         return self.phase is GroupPhase.FOUND and self.lifecycle.is_managed and self.lifecycle.fully_running
 
     @property

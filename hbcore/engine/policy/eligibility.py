@@ -137,8 +137,8 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     """
     if not group.exclusive or not state.has_started_alone or group.is_owner:
         return False
-    has_kept_running = group.ownership.assigned and group.lifecycle.is_managed
-    return not has_kept_running and state.peer.state(now_ns) is PeerState.LOST
+    was_running_here = group.ownership.assigned and group.lifecycle.is_managed
+    return not was_running_here and state.peer.state(now_ns) is PeerState.LOST
 
 
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:

@@ -48,7 +48,7 @@ longer than the detection time while a wanted service is down or duplicated.
 - `lifecycle`: two to five nodes with fence devices, and a database that is edited, moved and found running.
   No overlap is excused.
 - `lasting`: groups of many shapes under commands and faults. Some faults interrupt a transition; others last.
-- `stepwise`: commands, crashes of services and failing agents, after each of which the cluster comes to rest.
+- `stepwise`: commands, service crashes and agent failures. The cluster stabilizes after each event.
 - `degraded`: a node fails, leaves or returns while its peers are slow, crash, or lack their disks or the gateway.
 - `edits`: edits by command, by hand, with `--local` and with `--force`. A dropped change is a violation too.
 - `replication`: databases on DRBD, with two nodes or two and a witness. A lost write is a violation too.
