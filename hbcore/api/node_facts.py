@@ -136,6 +136,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         uname: The kernel's host name.
         config_dir: The path of the configuration directory.
         has_config_dir: Whether that directory exists.
+        is_pacemaker: Pacemaker manages the node, so the facts about hbcored are not collected.
         nodes: The configured nodes.
         problems: The errors and warnings of `hbctl config check`.
         resolved_addresses: The addresses that the node resolves its own name to.
@@ -165,6 +166,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     uname: BoundedText
     config_dir: BoundedText
     has_config_dir: bool = True
+    is_pacemaker: bool = False
     nodes: BoundedTextList = []
     problems: Annotated[list[ConfigProblemFact], Meta(max_length=MAX_ITEMS)] = []
     resolved_addresses: BoundedTextList = []

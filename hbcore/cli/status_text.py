@@ -156,13 +156,11 @@ def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
 
 
 def _format_fencing(status: ClusterStatus) -> str:
-    """Return how many nodes have a fence device that is not failing. Pacemaker's devices are not tied to nodes."""
+    """Return how many nodes have a fence device that is not failing."""
     if status.fence_devices:
         working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
         return f"{working}/{len(status.nodes)}"
-    return format_message(
-        "show-fencing-on" if status.is_pacemaker and status.protection.level != "none" else "show-fencing-off"
-    )
+    return format_message("show-fencing-off")
 
 
 def _format_alarms(status: ClusterStatus, alarms: Iterable[Alarm], colorize: Colorizer) -> list[str]:

@@ -259,7 +259,7 @@ class PacemakerBackend:
                 break
         if plan.refusal is not None:
             return ActionResponse(accepted=False, plan=plan)
-        goal = postconditions.define_goal(action, before, plan.effects)
+        goal = replace(postconditions.define_goal(action, before, plan.effects), moves=planned.moves)
         command_id = self._register_goal(goal, process, " ".join(planned.command.live_argv))
         if plan.changed and action.verb in (*pins.PINNING_VERBS, UNDO_VERB):
             self._unfinished_moves.add(command_id)
@@ -333,16 +333,16 @@ class PacemakerBackend:
         else:
             elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
             return SettleResult(done=False, ok=False, messages=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
-        notice = None
+        notices = []
         if command_id in self._unfinished_moves:
             self._unfinished_moves.remove(command_id)
             if action.verb == UNDO_VERB:
                 changes = decode_record(action.undo_id).changes
                 await planner.patch_cib(lambda cib: undo.end_returns(cib, changes))
             else:
-                notice = await pins.finish_move(action, self._observation)
+                notices = await pins.finish_moves(submitted.goal.moves or [action], self._observation)
             await self.refresh()
-        messages = [*failures, *filter(None, [notice])]
+        messages = [*failures, *notices]
         return SettleResult(done=True, ok=not failures, messages=messages, elapsed_ms=elapsed_s * 1000)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:

@@ -67,6 +67,7 @@ class ResourceContext(Struct, frozen=True):
     node_flags: Mapping[str, frozenset[str]]  # by node
     node_attributes: Mapping[str, Mapping[str, str]]  # by node
     clone_hosts: Sequence[str]  # all nodes except those that are the containers of bundles
+    silent_nodes: frozenset[str]
 
 
 def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ResourceContext:
@@ -87,6 +88,7 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         flags,
         snapshot.list_node_attributes(),
         [node for node in flags if node not in containers],
+        snapshot.list_silent_nodes(),
     )
 
 
@@ -160,7 +162,11 @@ def _is_unmanaged(item: Element, context: ResourceContext) -> bool:
 def _is_lost(node: str, context: ResourceContext) -> bool:
     """True if the node is unreachable and not fenced yet. crm_mon still lists its resources as started."""
     flags = context.node_flags.get(node, frozenset())
-    return "unclean" in flags and "online" not in flags
+    return node in context.silent_nodes or ("unclean" in flags and "online" not in flags)
+
+
+def _explain_loss(node: str, context: ResourceContext) -> Message:
+    return make_message("pcmk-node-silent" if node in context.silent_nodes else "pcmk-why-unclean", node=node)
 
 
 def _combine_states(members: Sequence[ResourceStatus], default: GroupState) -> GroupState:
@@ -182,7 +188,9 @@ def _add_members(group: GroupStatus, item: Element, context: ResourceContext) ->
     state = _combine_states([m for m in members if m.node or not m.disabled], "started" if is_started else "stopped")
     reasons = first_stopped.reasons[:1] if first_stopped is not None else []
     if state == "started" and (lost := [node for node in nodes if _is_lost(node, context)]):
-        state, reasons = "unknown", [make_message("pcmk-why-unclean", node=lost[0])]
+        state = "unknown"
+        reasons = [_explain_loss(lost[0], context)]
+        members = [replace(member, state="unknown") if member.node in lost else member for member in members]
     return replace(
         group,
         state=state,
@@ -274,7 +282,7 @@ def _assess_instances(
     """
     serving = _list_serving(group.placements)
     if serving and all(placement.state == "unknown" and _is_lost(placement.node, context) for placement in serving):
-        return replace(group, state="unknown", reasons=[make_message("pcmk-why-unclean", node=serving[0].node)]), []
+        return replace(group, state="unknown", reasons=[_explain_loss(serving[0].node, context)]), []
     running = sum(placement.state == "started" for placement in group.placements)
     reasons = [member.reasons[0] for member in group.resources if not member.node and member.reasons]
     if not running:

@@ -13,6 +13,7 @@ import subprocess
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import zip_longest
 from pathlib import Path
 from xml.etree import ElementTree
@@ -29,7 +30,7 @@ from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverrid
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
-from hbcore.model.undo import Setting, SettingKind, StateChange, is_restored, list_changes
+from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange, is_restored, list_changes
 from hbcore.pacemaker import tools, undo
 from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
@@ -53,6 +54,7 @@ SAME_EXPIRY_S = 60.0  # a move with a duration that is repeated within this time
 VERBS = (
     "standby",
     "online",
+    "takeover",
     "maintenance-on",
     "maintenance-off",
     "group-move",
@@ -98,12 +100,15 @@ class CrmCommand(Struct, frozen=True):
 class CrmCommandPlan(Struct, frozen=True):
     """A plan, together with the command or patch that executes it.
 
-    `patch` is the XML for `cibadmin --patch`, or "" if the configuration does not change.
+    Attributes:
+        patch: The XML for `cibadmin --patch`, or "" if the configuration does not change.
+        moves: The moves and promotions of which a takeover consists.
     """
 
     plan: ActionPlan
     command: CrmCommand
     patch: str = ""
+    moves: Sequence[Action] = ()
 
 
 def build_command(action: Action, now: Observation) -> CrmCommand | None:
@@ -144,6 +149,7 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
         "online": _end_node_mode(node, "standby", [*node_attribute, "standby", "--delete"], now),
+        "takeover": CrmCommand(),  # its pins depend on the scheduler; see `_plan_takeover`
         "maintenance-on": set_meta({"maintenance": "true"})
         if group
         else CrmCommand([*maintenance, "--update", "true"]),
@@ -240,6 +246,8 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
         return CrmCommandPlan(replace(plan, refusal=refusal), command)
     if action.verb == UNDO_VERB:
         return await _plan_undo(action, plan, command, now)
+    if action.verb == "takeover":
+        return await _plan_takeover(action, plan, now)
     group = now.find_group(action.group)
     is_in_place = group is not None and _is_at_destination(action, group)
     in_place = make_message("pcmk-already-running", group=action.group, node=action.node)
@@ -267,6 +275,80 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     effects = list(actions_to_effects(actions, map_resources_to_groups(status)))
     undo_id = "" if command.live_argv else _build_undo_id(now, cib, effects)
     return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects], undo_id=undo_id), command, patch)
+
+
+async def _plan_takeover(action: Action, plan: ActionPlan, now: Observation) -> CrmCommandPlan:
+    """Complete the plan for a takeover, which pins groups and primaries to a node in one patch.
+
+    A group that would not arrive is shown as blocked, and gets no pin. As with hbcored, the takeover is refused only if
+    all moves are blocked. Groups that are already on the node are pinned too, or Pacemaker could rebalance them.
+    """
+    groups = {group.name: group for group in now.status.groups if _is_subject_to_takeover(group)}
+    moves = {
+        name: replace(action, verb="group-promote" if group.instances else "group-move", group=name)
+        for name, group in groups.items()
+    }
+    elsewhere = [name for name, move in moves.items() if not _is_at_destination(move, groups[name])]
+    blocked = {name: refusal for name, move in moves.items() if (refusal := _check_preconditions(move, now))}
+    while True:  # each round but the last blocks another group
+        moves = {name: move for name, move in moves.items() if name not in blocked}
+        if elsewhere and moves.keys().isdisjoint(elsewhere):
+            return CrmCommandPlan(replace(plan, refusal=blocked[elsewhere[0]]), CrmCommand())
+        if not elsewhere and not any(_needs_pin(move, groups[name], now.status) for name, move in moves.items()):
+            nothing = make_message("nothing-to-take-over", node=action.node)
+            return CrmCommandPlan(_mark_unchanged(plan, nothing), CrmCommand(), moves=list(moves.values()))
+        command = CrmCommand(edit=partial(_write_pins, moves, now.status.at))
+        if not (overruled := await _list_overruled(moves, command, now)):
+            break
+        blocked |= {name: _explain_no_arrival(moves[name], now) for name in overruled}
+
+    actions, patch, cib = await _simulate_command(action, command, now)
+    effects = list(actions_to_effects(actions, map_resources_to_groups(now.status)))
+    undo_id = _build_undo_id(now, cib, effects)
+    for name in elsewhere:
+        if name in blocked:
+            effects.append(PlannedEffect(kind="blocked", subject=name, node=groups[name].node, message=blocked[name]))
+    code = "plan-pinned-for" if action.duration_s else "plan-pinned"
+    duration = format_duration(action.duration_s)
+    for name in moves:
+        pinned = make_message(code, group=name, node=action.node, duration=duration)
+        effects.append(PlannedEffect(kind="override", subject=name, node=action.node, message=pinned))
+    expiry = make_message("pcmk-constraint-expires", group=", ".join(moves), duration=duration)
+    plan = replace(plan, effects=effects, warnings=[expiry] if action.duration_s else [], undo_id=undo_id)
+    return CrmCommandPlan(plan, command, patch, list(moves.values()))
+
+
+def _is_subject_to_takeover(group: GroupStatus) -> bool:
+    """True if a group should run, or be promoted, on exactly one node. A fence device works from any node."""
+    has_one_owner = not group.instances or group.promoted_max == 1
+    return has_one_owner and group.kind != "fencing" and group.target_state == "started"
+
+
+def _write_pins(moves: Mapping[str, Action], at: float, cib: Element) -> None:
+    """Write the pin of each group's move into a CIB. Durations count from the Unix time `at`."""
+    pins = {}
+    for name, move in moves.items():
+        expires_s = int(at) + move.duration_s if move.duration_s else 0
+        is_promotion = move.verb == "group-promote"
+        pins[SettingKind.PIN, name] = Setting(move.node or "", expires_s, score=MAX_SCORE, promoted=is_promotion)
+    undo.remove_returns(cib, moves)
+    undo.write_overrides(cib, pins)
+
+
+async def _list_overruled(moves: Mapping[str, Action], command: CrmCommand, now: Observation) -> list[str]:
+    """Return the groups that the scheduler would not take to the node of their move, or would not leave there."""
+    with tools.private_temp_dir() as folder:
+        _, after = await copy_cib(folder, command.edit)
+        result, actions = await run_scheduler("--xml-file", str(after))
+    if actions is None or result.exit_code:
+        raise ControlError.from_message(describe_refusal(result))
+    effects = actions_to_effects(actions, map_resources_to_groups(now.status))
+    departures = {
+        (item.subject, item.node) for item in effects if item.kind in ("move", "stop") and item.to != item.node
+    }
+    return [
+        name for name, move in moves.items() if (name, move.node) in departures or not _will_arrive(move, actions, now)
+    ]
 
 
 def _build_undo_id(now: Observation, cib: Element, effects: Sequence[PlannedEffect]) -> str:
@@ -449,7 +531,7 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
         return make_message("pcmk-no-group", group=action.resource)
     if action.verb in VERBS_REQUIRING_NODE and not action.node:
         return make_message("pcmk-needs-node", command=format_action(action, status.display_names))
-    if not action.node and action.verb in ("standby", "online"):
+    if not action.node and action.verb in ("standby", "online", "takeover"):
         return make_message("pcmk-node-unavailable", node="-")
     if group is None and action.verb.startswith(("group-", "cleanup")):
         return make_message("pcmk-no-group", group="-")
@@ -460,6 +542,8 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
     """Return the reason to refuse the action that the status alone shows, or None."""
     if action.verb != "fence" and is_isolated(now.snapshot):
         return make_message("pcmk-refused-isolated", node=now.status.node)
+    if action.verb in ("takeover", "group-move", "group-promote") and action.node in now.snapshot.list_silent_nodes():
+        return make_message("pcmk-node-unavailable", node=action.node)
     group = now.find_group(action.group)
     if group is None:
         return None
@@ -484,7 +568,9 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
 def _check_restart(action: Action, group: GroupStatus, status: ClusterStatus) -> Message | None:
     """Refuse a restart whose stop cannot finish. crm_resource would keep the resource disabled while it waits."""
     nodes = {item.node for item in select_resources(action, group) if item.node}
-    if lost := [node.name for node in status.nodes if node.name in nodes and node.state in ("unclean", "fencing")]:
+    if lost := [
+        node.name for node in status.nodes if node.name in nodes and node.state in ("unknown", "unclean", "fencing")
+    ]:
         return make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(lost))
     return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 

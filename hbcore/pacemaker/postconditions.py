@@ -7,7 +7,7 @@ running must run.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -38,12 +38,14 @@ class ActionGoal(Struct, frozen=True):
         running: The groups that must run afterward, unless an operator has stopped them.
         active: The resources that the action names and that ran when it was planned.
         known_records: The fencing history and the operations of those resources at that time.
+        moves: The moves and promotions of which a takeover consists.
     """
 
     action: Action
     running: frozenset[str]
     active: frozenset[str]
     known_records: frozenset[history.FenceRecord | history.OperationRecord]
+    moves: Sequence[Action] = ()
 
 
 def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEffect] = ()) -> ActionGoal:
@@ -164,6 +166,11 @@ def _check_online(goal: ActionGoal, now: Observation) -> Iterator[Message]:
         yield make_message("pcmk-still-standby", node=goal.action.node)
     elif "online" not in flags:
         yield make_message("pcmk-result-offline", node=goal.action.node)
+
+
+def _check_taken_over(goal: ActionGoal, now: Observation) -> Iterator[Message]:
+    for move in goal.moves:
+        yield from find_unmet(replace(goal, action=move, running=frozenset()), now)
 
 
 def _check_fenced(goal: ActionGoal, now: Observation) -> Iterator[Message]:
@@ -303,6 +310,7 @@ def _check_restored(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 POSTCONDITIONS: Mapping[str, Callable[[ActionGoal, Observation], Iterable[Message]]] = {
     "standby": _check_standby,
     "online": _check_online,
+    "takeover": _check_taken_over,
     "maintenance-on": _check_maintenance,
     "maintenance-off": _check_maintenance,
     "fence": _check_fenced,

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.status import GroupStatus
-from hbcore.messages.coded_text import join_reasons
+from hbcore.api.schema.status import FenceDeviceStatus, GroupStatus, ResourceStatus
+from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.pacemaker.cib import attributes
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_true, match_names
 from hbcore.pacemaker.group_status import STONITH_PREFIX, ResourceContext, get_resource_id
@@ -78,14 +78,16 @@ def has_watchdog_fencing(snapshot: PacemakerSnapshot) -> bool:
     return has_timeout and is_true(snapshot.get_property("have-watchdog"))
 
 
-def list_unfenceable_nodes(
+def map_fence_devices(
     snapshot: PacemakerSnapshot,
     groups: Sequence[GroupStatus],
     context: ResourceContext,
     local_node: str,
     unlisted: Collection[str],
-) -> list[str]:
-    """Return the nodes that no enabled fence device covers. A guest node is fenced by stopping its container.
+) -> dict[str, list[FenceDeviceStatus]]:
+    """Return the enabled fence devices of each node. The list is empty if they do not suffice to fence it.
+
+    Guest nodes are omitted, because they are fenced by stopping their containers.
 
     Args:
         snapshot: The state of the cluster.
@@ -95,15 +97,16 @@ def list_unfenceable_nodes(
         unlisted: The nodes for which `stonith_admin --list` has found no device. It knows only the devices that may
             run on this node, so it counts only for those, and only if the CIB does not name their targets.
     """
-    if has_watchdog_fencing(snapshot):
-        return []
     nodes = [node.get("name", "") for node in snapshot.mon.iterfind("nodes/node") if not node.get("id_as_resource")]
     covered: dict[str, list[str]] = {}  # by device
+    states: dict[str, FenceDeviceStatus] = {}
     for group in groups:
         for item in group.resources:
             if not item.agent.startswith(STONITH_PREFIX) or item.disabled or group.target_state == "stopped":
                 continue
             name = get_resource_id(item)
+            if name not in states or item.state == "started":  # one instance of a cloned device suffices
+                states[name] = _describe_device(item)
             if (targets := _read_targets(context.definitions.get(name))) is not None:
                 covered[name] = [node for node in nodes if node.lower() in targets]
             elif find_placement_blocker(context.causes, [name, group.name], local_node, promoted=False):
@@ -111,11 +114,24 @@ def list_unfenceable_nodes(
             else:
                 covered[name] = [node for node in nodes if node not in unlisted]
 
-    def is_fenceable(node: str) -> bool:
+    def list_devices(node: str) -> list[FenceDeviceStatus]:
         devices = [name for name, targets in covered.items() if node in targets]
-        return can_fence(snapshot.cib, node, context.node_attributes.get(node, {}), devices)
+        if can_fence(snapshot.cib, node, context.node_attributes.get(node, {}), devices):
+            return [replace(states[name], node=node) for name in devices]
+        return [FenceDeviceStatus(node=node, agent="watchdog")] if has_watchdog_fencing(snapshot) else []
 
-    return [node for node in nodes if not is_fenceable(node)]
+    return {node: list_devices(node) for node in nodes}
+
+
+def _describe_device(resource: ResourceStatus) -> FenceDeviceStatus:
+    """Return the state of a fence device, without a node. Pacemaker checks a device when it starts or monitors it."""
+    has_failed = resource.state in ("failed", "blocked")
+    return FenceDeviceStatus(
+        node="",
+        agent=resource.agent.removeprefix(STONITH_PREFIX),
+        checked_at=resource.since if has_failed or resource.state == "started" else None,
+        error=coded("incident-fence-resource", subject=get_resource_id(resource)) if has_failed else "",
+    )
 
 
 def can_fence(cib: Element, node: str, node_attributes: Mapping[str, str], devices: Collection[str]) -> bool:

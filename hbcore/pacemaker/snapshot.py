@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import grp
 import os
+import re
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element
 
@@ -20,6 +21,7 @@ from hbcore.pacemaker.tools import ToolResult
 from hbcore.redact import KNOWN_SECRETS, find_secrets
 
 LOCAL_HOSTNAME_KEY = "this machine"  # added to Corosync's keys to identify this node, since only root can read those
+LINK_STATE_KEY = re.compile(r"stats\.knet\.node(?P<node>\d+)\.(?P<link>\w+)\.connected")  # cmap_keys(7)
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
 
 
@@ -47,6 +49,19 @@ class PacemakerSnapshot(Struct, frozen=True):
             node.get("name", ""): frozenset(key for key, value in node.items() if value == "true")
             for node in self.mon.iterfind("nodes/node")
         }
+
+    def list_silent_nodes(self) -> frozenset[str]:
+        """Return the peers that Pacemaker takes for online, although all of Corosync's links to them are down.
+
+        Pacemaker learns of a loss only after Corosync's `token` and `consensus` timeouts.
+        """
+        states: dict[str, set[str]] = {}  # by node ID
+        for key, value in self.corosync.items():
+            if match := LINK_STATE_KEY.fullmatch(key):
+                states.setdefault(match["node"], set()).add(value)
+        states.pop(self.corosync.get("Node ID", ""), None)
+        online = self.mon.iterfind("nodes/node[@online='true']")
+        return frozenset(node.get("name", "") for node in online if states.get(node.get("id", "")) == {"0"})
 
     def list_node_attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes by node, with the built-in ones that start with "#". An offline node has only those."""

@@ -43,7 +43,7 @@ from hbcore.pacemaker.group_status import (
 )
 from hbcore.pacemaker.history import FenceRecord, OperationRecord, parse_int
 from hbcore.pacemaker.quorum import build_quorum
-from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
+from hbcore.pacemaker.snapshot import LINK_STATE_KEY, LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses
 from hbcore.redact import MASK, is_secret_name, mask_secrets
 
@@ -115,8 +115,11 @@ def build_status(
     links = list(build_links(corosync, names_by_id))
     token_s = parse_int(corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)) / 1000
     gaps = _find_protection_gaps(snapshot, options, groups)
+    devices = {}
+    if options.get("stonith-enabled") != "false":
+        devices = redundancy.map_fence_devices(snapshot, groups, context, local_node, unlisted)
     unfenceable = list[Message]()
-    if not gaps and (names := redundancy.list_unfenceable_nodes(snapshot, groups, context, local_node, unlisted)):
+    if not gaps and (names := [node for node, found in devices.items() if not found]):
         unfenceable = [make_message("pcmk-gap-node", nodes=", ".join(names))]
     fingerprint = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
     return ClusterStatus(
@@ -130,6 +133,7 @@ def build_status(
         nodes=nodes,
         links=links,
         groups=groups,
+        fence_devices=list(chain.from_iterable(devices.values())),
         location_overrides=list(_build_overrides(context)),
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
@@ -160,6 +164,7 @@ def _build_node(
     states: tuple[tuple[bool, NodeState, str], ...] = (
         (fence_states.get(name) == "pending", "fencing", "pcmk-node-fencing"),
         ("unclean" in flags, "unclean", "pcmk-node-unclean"),
+        (name in context.silent_nodes, "unknown", "pcmk-node-silent"),
         ("pending" in flags, "joining", ""),
         ("online" not in flags and "expected_up" in flags, "offline", ""),
         ("online" not in flags, "offline", "pcmk-node-fenced" if name in fence_states else "pcmk-node-left"),
@@ -173,6 +178,8 @@ def _build_node(
     )
     if name == local_node:
         contact = "self"
+    elif name in context.silent_nodes:
+        contact = "lost"
     elif "online" in flags:
         contact = "two-way"
     elif "expected_up" in flags or "unclean" in flags or name in fence_states:
@@ -216,8 +223,8 @@ def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterat
     `names` maps Corosync node IDs to node names.
     """
     for key, value in corosync.items():
-        if key.startswith("stats.knet.node") and key.endswith(".connected"):
-            node, link = key.removeprefix("stats.knet.node").split(".")[:2]
+        if match := LINK_STATE_KEY.fullmatch(key):
+            node, link = match.groups()
             if node == corosync.get("Node ID"):
                 continue  # each node has a link to itself
             up = value == "1"
@@ -321,7 +328,7 @@ def _find_protection_gaps(
         return []
     if not devices:
         return [make_message("pcmk-gap-no-device")]
-    return [] if any(item.state == "started" for item in devices) else [make_message("pcmk-gap-stopped")]
+    return [] if any(item.state in ("started", "unknown") for item in devices) else [make_message("pcmk-gap-stopped")]
 
 
 def _build_settings(cib: Element, corosync: Mapping[str, str]) -> Iterator[EffectiveSetting]:

@@ -157,12 +157,9 @@ class ConfirmDialog(ModalScreen[bool]):
 
     @property
     def _confirm_name(self) -> str:
-        """The name that the caller requires, or else one for a change that deletes groups, however it was requested.
-
-        The undo of an addition needs none.
-        """
+        """The name that the caller requires, or else one for a change that deletes groups, even an undo."""
         preview = self.operation.preview
-        if self._given_name or not isinstance(preview, DraftResult) or not preview.deletes or self.operation.undoes:
+        if self._given_name or not isinstance(preview, DraftResult) or not preview.deletes:
             return self._given_name
         if len(preview.deletes) > 1 and self.model.status is not None:
             return self.model.status.cluster

@@ -47,7 +47,7 @@ from hbcore.model.config import Address, Problem, Resource
 from hbcore.model.undo import list_changes
 from hbcore.pacemaker import fence_agents, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
-from hbcore.pacemaker.cib import attributes, groups, primitives, roles
+from hbcore.pacemaker.cib import attributes, groups, meta, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.events import extract_events
 from hbcore.pacemaker.group_status import get_resource_id
@@ -89,6 +89,7 @@ class CibChange(Struct, frozen=True):
         node: The node on which the change was validated.
         new_addresses: The virtual IPs that the change introduces.
         undo_id: The ID that undoes it; "" if there is none.
+        deletes: The groups of which no resource remains.
     """
 
     group: str
@@ -101,6 +102,7 @@ class CibChange(Struct, frozen=True):
     node: str
     new_addresses: Sequence[Address] = ()
     undo_id: str = ""
+    deletes: Sequence[str] = ()
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -117,6 +119,7 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
         files=dict(change.diffs),
         findings={change.node: [*change.findings, *find_used_addresses(change.new_addresses, change.group)]},
         stops=list(change.to_stop),
+        deletes=list(change.deletes),
         base=change.digest,
         effects=list(change.effects),
     )
@@ -256,7 +259,13 @@ async def _build_change(edit: CibEdit) -> CibChange:
     changes = list_changes(undo.read_settings(now), undo.predict_settings(now, after, effects))
     record = UndoRecord(changes, undo.compute_config_digest(before), undo.compute_config_digest(after))
     undo_id = encode_record(record, CONFIG_PREFIX)
-    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id)
+    remaining = meta.index_resources(after)
+    old_groups = groups.map_resources_to_groups(before)
+    kept = {name for resource, name in old_groups.items() if resource in remaining or name in remaining}
+    deletes = sorted(set(old_groups.values()) - kept)
+    return CibChange(
+        group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id, deletes
+    )
 
 
 def _check_isolated_change(changed_sections: Set[str], node: str) -> ConfigFinding:

@@ -153,6 +153,32 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     return NodeFacts(**{name: getattr(base_facts, name) for name in base_facts.__struct_fields__} | config_facts)
 
 
+def collect_pacemaker_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
+    """Inspect a node that Pacemaker manages. If hbcored is configured, it counts as another cluster manager."""
+    status, _ = _query_status()
+    uname = os.uname().nodename
+    node = status.node if status else uname
+    unchecked = []
+    managers = [ClusterManagerFact("hbcored", False)] if os.path.exists(config_dir / "ha.cf") else []
+    try:
+        found = find_other_managers(root, {name for _, name in list_processes(root)})
+        managers += [manager for manager in found if manager.name not in ("corosync", "pacemaker")]
+    except OSError:
+        unchecked.append("systemd")
+    return NodeFacts(
+        node=node,
+        uname=uname,
+        config_dir=str(config_dir),
+        is_pacemaker=True,
+        nodes=[item.name for item in status.nodes][:MAX_ITEMS] if status else [],
+        resolved_addresses=resolve_hostname(node),
+        addresses=sorted(procfs_net.list_local_addresses(root / "proc"))[:MAX_ITEMS],
+        macs=list_mac_addresses(root)[:MAX_ITEMS],
+        managers=managers,
+        unchecked=unchecked,
+    )
+
+
 def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
     """Convert the errors and warnings of `hbctl config check` to facts, and drop its notes except for `SUGGESTIONS`."""
     converted = []

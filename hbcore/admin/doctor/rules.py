@@ -67,7 +67,8 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
     If another node's facts are given as `peer`, a suggested fix can mention that the peer has what this node lacks.
     """
     yield from _diagnose_config(facts, peer)
-    yield from _diagnose_daemon(facts, peer)
+    if not facts.is_pacemaker:
+        yield from _diagnose_daemon(facts, peer)
     if facts.audited:
         yield _make_warning(facts, "audit-flood", "audit-flood")
     yield from _diagnose_hostname(facts)
@@ -75,6 +76,8 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
     for manager in facts.managers:
         if manager.running and manager.name == "keepalived" and facts.held_groups:
             yield from _diagnose_keepalived_master(facts)
+        elif manager.name == "hbcored":
+            yield _make_error(facts, "two-managers", "two-managers", config=facts.config_dir)
         elif manager.running:
             yield _make_error(facts, "manager-running", "manager", name=manager.name)
         else:
@@ -246,7 +249,7 @@ def _lacks_same_agent(peer: NodeFacts, problem: ConfigProblemFact) -> bool:
 
 
 def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
-    if facts.uname.lower() != facts.node:
+    if facts.uname.lower() != facts.node and not facts.is_pacemaker:
         yield _make_warning(facts, "node-name-override", "uname", node=facts.node, uname=facts.uname)
     if facts.uname.lower().partition(".")[0] == "localhost":
         return  # the host needs a name first, which `hbctl config check` reports

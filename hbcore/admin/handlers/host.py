@@ -59,6 +59,8 @@ from hbcore.paths import get_runtime_dir
 
 @answer_query.register
 def collect_facts(request: CollectFacts, context: AdminContext) -> NodeFacts:
+    if context.is_pacemaker:
+        return collect.collect_pacemaker_facts(context.config_dir)
     return collect.collect_facts(context.config_dir)
 
 

@@ -64,7 +64,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         files: The lines of a unified diff, by file name.
         findings: The problems that validation found, by node.
         stops: The groups that are stopped before the change is made.
-        deletes: With hbcored, the groups that the new configuration no longer has.
+        deletes: The groups that the new configuration no longer has.
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
         refusal: Why the change cannot be made; otherwise null.

@@ -141,7 +141,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         state: "unknown" if the node has not been heard yet, and `initdead` has not passed; also if it is silent,
             but a stall of the responding node may be the cause. "unclean" if resources may be running there unmanaged.
-            "fencing" occurs only with Pacemaker.
+            "fencing" occurs only with Pacemaker, where "unknown" means that all links to a member are down.
         contact: The responding node's heartbeat contact with this node.
             "self": It is the responding node.
             "two-way": Each receives the other's heartbeats.
@@ -651,7 +651,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         acknowledged: Acknowledgments of alarms.
         settings: The timing and policy settings in effect.
         fence_devices: The fence devices, as the responding node has checked them; a witness checks none. With
-            Pacemaker, fence devices are in `groups`.
+            Pacemaker, they are in `groups` too, and `checked_at` is the time of the last recorded operation.
         checks: The health checks that the responding node runs; in the merged view, those of all nodes.
         replicas: Both replicas of each DRBD resource. That of another node is as the responding node's DRBD sees it,
             unless the merged view has that node's own report.

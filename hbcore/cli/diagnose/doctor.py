@@ -48,6 +48,8 @@ def _list_peers(facts: NodeFacts) -> list[str]:
 
 def _format_all_clear(local: NodeFacts, peers: list[NodeFacts]) -> list[str]:
     """Return the summary for a run without problems, which names the nodes that were and were not checked."""
+    if local.is_pacemaker:
+        return [format_message("doctor-good-pacemaker", nodes=", ".join(facts.node for facts in (local, *peers)))]
     if peers:
         return [format_message("doctor-all-good", nodes=", ".join(facts.node for facts in (local, *peers)))]
     peer_names = ", ".join(name for name in local.nodes if name != local.node)

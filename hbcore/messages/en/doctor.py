@@ -14,6 +14,8 @@ MESSAGES: dict[str, str] = {
     "doctor-peers-unchecked": "{others}: not checked. Run `hbctl doctor --peer` to compare the nodes over SSH.",
     "doctor-all-good": "{nodes}: no problems found in the configuration, keys, host names, clocks, users, interfaces, "
     "services, ports or firewalls; hbcored reports no alarms.",
+    "doctor-good-pacemaker": "{nodes}: no problems found in the host names, and no other cluster manager. To check "
+    "Pacemaker itself, run `hbctl health` and `crm_verify --live-check`.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
     "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
@@ -30,6 +32,7 @@ MESSAGES: dict[str, str] = {
     "dr-keepalived-master": "keepalived is running on {node}, which has the virtual IPs of {groups}",
     "dr-keepalived-failback": "{group} would fail back to {other} while keepalived restores its virtual IPs on {node}, "
     "so both nodes would have them",
+    "dr-two-managers": "Pacemaker is running, but hbcored is configured too; they would compete for the same resources",
     "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
     "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
     "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
@@ -86,6 +89,8 @@ MESSAGES: dict[str, str] = {
     "then start hbcored on {node}, and stop keepalived there last (docs/guide/keepalived.md)",
     "fix-keepalived-prefer": "until keepalived is stopped, make {node} the first word of the group's line in "
     "haresources, on every node",
+    "fix-two-managers": "to keep Pacemaker, disable hbcored and rename {config}/ha.cf. To use hbcored, first retire "
+    "Pacemaker and Corosync on all nodes",
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "

@@ -146,7 +146,6 @@ MESSAGES: dict[str, str] = {
     "show-quorum-forced": "quorum forced",
     "show-quorum-alone": "running alone",
     "show-quorum-presumed": "quorum without majority",
-    "show-fencing-on": "on",
     "show-fencing-off": "off",
     "show-no-groups": "No groups are configured. Add one with `hbctl group add`.",
     "show-check-failing": "check {check} is failing on {node}",

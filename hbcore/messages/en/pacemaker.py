@@ -31,6 +31,7 @@ MESSAGES: dict[str, str] = {
     "edit. Then: hbctl resource cleanup {name}",
     "pcmk-why-failed": "Failed on {node}: {reason}. Nothing else is known to block it. To retry: hbctl resource "
     "cleanup {name}",
+    "pcmk-node-silent": "Corosync has lost every link to {node}, and Pacemaker has not reacted yet.",
     "pcmk-why-unclean": "May still be running on {node}, which is unreachable. It starts elsewhere only after {node} "
     "is fenced.",
     "pcmk-why-unknown": "Nothing is known to block it, so it should start within seconds. If not, check the "
