@@ -77,7 +77,6 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
     c, site = engine.c, engine.site
     node = owner(c, site)
     other = "node2" if node == "node1" else "node1"
-    has_takeover = site != "website"  # Pacemaker moves one group at a time
 
     def press_action_key(row: str, key: str) -> None:
         """Press the first two keys: an arrow unless the row is selected, and the action's key."""
@@ -104,15 +103,10 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
         tmux.click("u Undo")
         tmux.confirm(by_mouse=True)
         wait_for_owner(node)
-        if has_takeover:
-            press_action_key(other, "t")
-            tmux.confirm()
-            wait_for_owner(other)
-            use_menu(f"✔ {node} ", "Takeover")
-        else:
-            until(lambda: groups(c)[site] == "started", 20)
-            node, other = other, node
-            use_menu(f"▾ {site}", "Move")
+        press_action_key(other, "t")
+        tmux.confirm()
+        wait_for_owner(other)
+        use_menu(f"✔ {node} ", "Takeover")
         wait_for_owner(node)
         tmux.click(f"✔ {node} ")
         tmux.shows(f"{node}: s Standby")

@@ -80,6 +80,7 @@ def test_checked_web_site_takes_at_most_eight_keys_and_one_undo(tmp_path: Path) 
         group_form.apply_review(tmux)
         wait_for_checked_site(c)
         tmux.press_until("u", lambda screen: "$ hbctl" in screen or "Validating" in screen)
+        tmux.type_name("web")
         group_form.apply_review(tmux)
         assert (read_files(c, "haresources"), read_files(c, "hbcore.yaml")) == ({""}, {YAML})
 
