@@ -56,7 +56,7 @@ COMMANDS = {
     "group show": "operate.listing:show_group",
     "group add": "configure.group:add",
     "group edit": "configure.group:edit",
-    "group delete": "configure.group:delete",
+    "group remove": "configure.group:remove",
     "group check": "configure.checks:group_check",
     "group start": "operate.actions:start_group",
     "group stop": "operate.actions:stop_group",
@@ -67,12 +67,10 @@ COMMANDS = {
     "group cleanup": "operate.actions:cleanup_group",
     "group ban": "operate.actions:ban_group",
     "group promote": "operate.actions:promote_group",
-    "group unmanage": "operate.actions:unmanage_group",
-    "group manage": "operate.actions:manage_group",
     "resource list": "operate.listing:list_resources",
     "resource show": "operate.listing:show_resource",
     "resource add": "configure.resource:add",
-    "resource set": "configure.resource:set_resource",
+    "resource edit": "configure.resource:edit",
     "resource remove": "configure.resource:remove",
     "resource disable": "configure.resource:disable",
     "resource enable": "configure.resource:enable",
@@ -84,7 +82,6 @@ COMMANDS = {
     "constraint add": "configure.constraint:add",
     "constraint remove": "configure.constraint:remove",
     "fence list": "configure.fence:list_devices",
-    "fence agents": "configure.fence:list_agents",
     "fence add": "configure.fence:add",
     "fence remove": "configure.fence:remove",
     "fence test": "configure.fence:check_devices",
@@ -140,7 +137,7 @@ COMMANDS = {
     "replay": "diagnose.replay:replay",
 }
 HIDDEN = ("stdio", "replay")
-PACEMAKER_ONLY = ("group ban", "group promote", "group unmanage", "group manage")
+PACEMAKER_ONLY = ("group ban", "group promote")
 
 # The sections of `hbctl --help`, by the message code of their title.
 SECTIONS = {

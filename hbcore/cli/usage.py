@@ -19,8 +19,7 @@ _SYNONYMS = {
     "create": ("add", "setup"),
     "new": ("add", "setup"),
     "delete": ("remove",),
-    "remove": ("delete",),
-    "rm": ("remove", "delete"),
+    "rm": ("remove",),
     "ls": ("list",),
     "get": ("show",),
     "describe": ("show",),
@@ -39,6 +38,8 @@ _SYNONYMS = {
     "unstandby": ("online",),
     "clear": ("unpin", "cleanup"),
     "failback": ("unpin",),
+    "manage": ("maintenance",),
+    "unmanage": ("maintenance",),
     "validate": ("check",),
 }
 

@@ -94,7 +94,7 @@ def _build_group() -> Schema:
         hbcore_yaml.GROUP_KEYS,
         name=_text(hbcore_yaml.TITLE_PATTERN),
         prefer=_ref("nodes"),
-        never_with=_one_or_list(_SCALAR),
+        prefers_apart=_one_or_list(_SCALAR),
         starts_after=_one_or_list(_SCALAR),
         runs_with={**_one_or_list(_SCALAR), "maxItems": 1},
         checks={"anyOf": [_NULL, *_one_or_list(_SCALAR)["anyOf"]]},

@@ -443,7 +443,7 @@ class Resource(Struct, frozen=True):
 
 
 FenceMethod = Literal["device", "watchdog", "timeout", "manual", "not-needed"]  # see `ClusterConfig.fence_method`
-RELATIONS = ("runs_with", "never_with", "starts_after")  # the constraint fields of GroupDef
+RELATIONS = ("runs_with", "prefers_apart", "starts_after")  # the constraint fields of GroupDef
 
 
 class GroupDef(Struct, frozen=True):
@@ -461,7 +461,7 @@ class GroupDef(Struct, frozen=True):
         failback: Whether the group returns to its preferred node automatically. None inherits
             `ClusterConfig.auto_failback`.
         runs_with: The group that it must run with, if any; never several (see `hbcore.engine.policy.constraints`).
-        never_with: Groups whose node it avoids.
+        prefers_apart: Groups whose node it avoids.
         starts_after: Groups that must be running before it starts.
         disabled: The first disabled resource and all that follow it. They are not in `resources`, so they never run.
     """
@@ -478,7 +478,7 @@ class GroupDef(Struct, frozen=True):
     takeover_delay_ns: int = 0
     failback: bool | None = None
     runs_with: tuple[str, ...] = ()
-    never_with: tuple[str, ...] = ()
+    prefers_apart: tuple[str, ...] = ()
     starts_after: tuple[str, ...] = ()
     checks: tuple[CheckDef, ...] = ()  # run on every candidate node; a node is eligible only while all of them pass
     all_fail: AllFail = AllFail.KEEP
@@ -542,7 +542,7 @@ class GroupDef(Struct, frozen=True):
     @property
     def related_groups(self) -> tuple[str, ...]:
         """The groups named in this group's constraints."""
-        return (*self.runs_with, *self.never_with, *self.starts_after)
+        return (*self.runs_with, *self.prefers_apart, *self.starts_after)
 
     @property
     def addresses(self) -> tuple[Address, ...]:
@@ -579,7 +579,7 @@ class GroupDef(Struct, frozen=True):
                 "takeover-delay-ns": self.takeover_delay_ns,
                 "failback": self.failback,
                 "together": self.runs_with,
-                "apart": self.never_with,
+                "apart": self.prefers_apart,
                 "after": self.starts_after,
                 **_omit_empty(
                     {

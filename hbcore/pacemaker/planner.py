@@ -63,8 +63,6 @@ VERBS = (
     "group-unpin",
     "group-stop",
     "group-start",
-    "group-unmanage",
-    "group-manage",
     "group-restart",
     "cleanup",
     "fence",
@@ -153,7 +151,7 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         "maintenance-on": set_meta({"maintenance": "true"})
         if group
         else CrmCommand([*maintenance, "--update", "true"]),
-        "maintenance-off": set_meta({"maintenance": "false"})
+        "maintenance-off": set_meta({"maintenance": "false", "is-managed": "true"}, enable_monitors=True)
         if group
         else _end_node_mode(node, "maintenance", [*maintenance, "--delete"], now),
         "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force], end_return),
@@ -162,8 +160,6 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
         "group-unpin": CrmCommand([*resource, "--clear"], unpin_members),
         "group-stop": set_meta({"target-role": "Stopped"}),
         "group-start": set_meta({"target-role": "Started"}),
-        "group-unmanage": set_meta({"is-managed": "false"}),
-        "group-manage": set_meta({"is-managed": "true", "maintenance": "false"}, enable_monitors=True),
         "group-restart": _build_restart(action, member, status),
         "cleanup": CrmCommand(live_argv=cleanup),
         "fence": CrmCommand(

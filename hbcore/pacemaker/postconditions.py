@@ -26,7 +26,7 @@ from hbcore.pacemaker.stop_reasons import find_score_blocker, strip_clone_suffix
 
 GROUP_CHANGE_VERB = "group-made"  # the verb recorded for adding or editing a group
 # These ask for no resource to run.
-_PASSIVE_VERBS = ("maintenance-on", "group-unmanage", "group-stop")
+_PASSIVE_VERBS = ("maintenance-on", "group-stop")
 # Database agents set their promotion scores in a recurring monitor, whose interval is commonly up to a minute.
 PROMOTION_SCORE_WAIT_S = 70.0
 
@@ -213,10 +213,6 @@ def _check_unmanaged(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 def _check_managed(goal: ActionGoal, now: Observation) -> Iterator[Message]:
     if "false" in _list_managed_flags(goal, now):
         yield make_message("pcmk-result-unmanaged", group=goal.action.group)
-
-
-def _check_managed_and_monitored(goal: ActionGoal, now: Observation) -> Iterator[Message]:
-    yield from _check_managed(goal, now)
     if names := [item.name for item in _get_group(goal, now).resources if item.monitor == "disabled"]:
         yield make_message("pcmk-result-unmonitored", names=", ".join(names))
 
@@ -320,8 +316,6 @@ POSTCONDITIONS: Mapping[str, Callable[[ActionGoal, Observation], Iterable[Messag
     "group-unpin": _check_unpinned,
     "group-stop": _check_stopped,
     "group-start": _check_started,
-    "group-unmanage": _check_unmanaged,
-    "group-manage": _check_managed_and_monitored,
     "group-restart": _check_restarted,
     "cleanup": _check_cleaned,
     UNDO_VERB: _check_restored,

@@ -89,11 +89,11 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
     for group in status.groups:
         if group.target_state == "stopped":
             yield make_entry("stopped", group.name, group.display_name, Action(verb="group-start", group=group.name))
+        end = Action(verb="maintenance-off", group=group.name)
         if group.maintenance != "off":
-            end = Action(verb="maintenance-off", group=group.name)
             yield make_entry("group-maintenance", group.name, group.display_name, end)
         if any(message.code == "pcmk-group-unmanaged" for message in group.reasons):
-            yield make_entry("unmanaged", group.name, group.display_name, Action(verb="group-manage", group=group.name))
+            yield make_entry("unmanaged", group.name, group.display_name, end)
 
 
 def build_columns(width: int) -> tuple[Column, ...]:

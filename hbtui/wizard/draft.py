@@ -39,7 +39,7 @@ from hbtui.wizard.resources import (
 )
 from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_part, find_database_dir
 
-CONSTRAINT_KEYS = ("starts-after", "runs-with", "never-with")
+CONSTRAINT_KEYS = ("starts-after", "runs-with", "prefers-apart")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
 
 

@@ -75,7 +75,7 @@ def build_policy_fields(
     constraints = (
         FormField("starts-after", "Starts after", help="Starts after these groups. Stops before one it runs with."),
         FormField("runs-with", "Runs with", help="Runs only on the same node as this group."),
-        FormField("never-with", "Never with", help="Avoids the nodes on which these groups run."),
+        FormField("prefers-apart", "Prefers apart", help="Avoids the nodes on which these groups run."),
     )
     for field in constraints:
         configured = split_names(draft.config.relations.get(field.key, "")) if draft.config else []

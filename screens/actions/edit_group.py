@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.requests.group import DeleteGroup
+from hbcore.api.requests.group import RemoveGroup
 from hbcore.api.requests.inventory import DescribeGroup
 from hbcore.api.requests.resource import RemoveResource
 from hbcore.messages import format_message
@@ -44,10 +44,10 @@ async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_che
         app.push_screen(GroupWizard(app.model, group, config, resource, at_check=at_check))
 
 
-def delete_group(app: BaseApp) -> None:
+def remove_group(app: BaseApp) -> None:
     if (group := app.model.selected_group()) is not None:
         name = group.display_name
-        app.confirm(DeleteGroup(group=name), format_message("tui-wizard-delete", group=name), confirm_name=name)
+        app.confirm(RemoveGroup(group=name), format_message("tui-wizard-delete", group=name), confirm_name=name)
 
 
 def remove_resource(app: BaseApp) -> None:
@@ -72,7 +72,7 @@ ACTIONS = (
     UiAction("group.check", "h", "Health check", partial(edit_group, at_check=True),
              "Add or edit an HTTP, TCP or command health check", "groups", ("group", "resource"), mutates=True,
              requires="edit", footer=8, when=lambda app: app.model.live_source.has_option("check")),
-    UiAction("group.delete", "delete", "Delete", delete_group, "Stop the group and delete it", "groups",
+    UiAction("group.remove", "delete", "Remove", remove_group, "Stop the group and remove it", "groups",
              ("group",), mutates=True, requires="delete", footer=9),
     UiAction("resource.remove", "delete", "Remove", remove_resource, "Stop the resource and remove it from its group",
              "groups", ("resource",), mutates=True, requires="edit", footer=9, blocker=find_removal_blocker),

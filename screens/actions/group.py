@@ -66,17 +66,14 @@ def is_unmanaged(group: GroupStatus) -> bool:
 
 
 def is_in_maintenance(group: GroupStatus) -> bool:
-    """True if the group is in maintenance. Pacemaker reports that as unmanaged."""
+    """True if the group is in maintenance or, with Pacemaker, is unmanaged or has a disabled monitor."""
+    if any(resource.monitor == "disabled" for resource in group.resources):
+        return True
     return group.maintenance in ("pending", "on") or is_unmanaged(group)
 
 
 def is_promotable(group: GroupStatus) -> bool:
     return group.kind == "promotable" or group.promoted_max > 0
-
-
-def needs_managing(group: GroupStatus) -> bool:
-    """True if the group is unmanaged or has a disabled monitor, which managing it enables."""
-    return is_unmanaged(group) or any(resource.monitor == "disabled" for resource in group.resources)
 
 
 def needs_cleanup(group: GroupStatus) -> bool:
@@ -156,10 +153,4 @@ ACTIONS = (
     UiAction("group.promote", "p", "Promote", partial(confirm_placement, "group-promote"),
              "Promote the instance on a node", "groups", GROUP, mutates=True, requires="group-promote", footer=1,
              blocker=require(is_promotable, "tui-blocked-not-promotable")),
-    UiAction("group.unmanage", "U", "Unmanage", partial(confirm_on_group, "group-unmanage"),
-             "Keep monitoring the group, but never start or stop it", "groups", GROUP,
-             mutates=True, requires="group-unmanage", when=when(lambda group: not needs_managing(group))),
-    UiAction("group.manage", "U", "Manage", partial(confirm_on_group, "group-manage"),
-             "Let the cluster start and stop the group again", "groups", GROUP,
-             mutates=True, requires="group-manage", footer=1, when=when(needs_managing)),
 )  # fmt: skip

@@ -67,7 +67,7 @@ def _iter_actions(status: ClusterStatus, query: str) -> Iterator[tuple[str, Acti
         for mode in ("on", "off"):
             yield f"maintenance {mode} {name}", Action(verb=f"maintenance-{mode}", group=group.name)
         yield f"cleanup {name}", Action(verb="cleanup", group=group.name)
-        for verb in ("unpin", "start", "stop", "restart", "unmanage", "manage"):
+        for verb in ("unpin", "start", "stop", "restart"):
             yield f"{verb} {name}", Action(verb=f"group-{verb}", group=group.name)
         # There is an entry for each group and node, so only the verb that the query starts with is expanded.
         for verb in (

@@ -53,7 +53,7 @@ def test_group_runs_although_the_nodes_disagree_about_its_target(nodes: int, exc
     first, second = config.resource_nodes
     rival, group = (replace(item, exclusive=exclusive, failback=True) for item in config.groups)
     rival = replace(rival, prefer=(first, second))
-    group = replace(group, prefer=(second, first), never_with=(rival.name,))
+    group = replace(group, prefer=(second, first), prefers_apart=(rival.name,))
     case = PlacementCase(0, replace(config, groups=(rival, group)))
     owner = case.world.machines[1]
     case.execute(Command(CommandVerb.STANDBY, first), owner)

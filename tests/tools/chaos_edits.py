@@ -39,7 +39,7 @@ RISK = "paused-vm"
 CONSTRAINTS = {
     "starts_after": "starts-after",
     "runs_with": "runs-with",
-    "never_with": "never-with",
+    "prefers_apart": "prefers-apart",
 }  # hbcore.yaml: hbctl
 CHECK = "backend"
 ALERT_URL = "http://127.0.0.1:9/ops"
@@ -176,7 +176,7 @@ def add_group(layout: Layout, rng: random.Random) -> Words:
 
 
 def delete_group(layout: Layout, rng: random.Random) -> Words:
-    return "group", "delete", layout.groups.pop(1).address
+    return "group", "remove", layout.groups.pop(1).address
 
 
 def split(layout: Layout, rng: random.Random) -> Words:
@@ -209,7 +209,7 @@ def toggle_exclusive(layout: Layout, rng: random.Random) -> Words:
 
 def change_policy(layout: Layout, rng: random.Random) -> Words:
     layout.stop_timeout_s += 1
-    return "resource", "set", "db", "--stop-timeout", str(layout.stop_timeout_s)
+    return "resource", "edit", "db", "--stop-timeout", str(layout.stop_timeout_s)
 
 
 def toggle_check(layout: Layout, rng: random.Random) -> Words:
@@ -426,7 +426,7 @@ class EditRound:
         timeout_s = self._layout.start_timeout_s + 1
         changed = [replace(layout, start_timeout_s=timeout_s) for layout in allowed]
         options = ["--local"] if self._rng.random() < 0.5 else []
-        if self._run_command(node, "resource", "set", "db", "--start-timeout", str(timeout_s), *options):
+        if self._run_command(node, "resource", "edit", "db", "--start-timeout", str(timeout_s), *options):
             return changed
         return allowed + changed
 

@@ -115,7 +115,7 @@ GROUP = GroupDef(
     takeover_delay_ns=9,
     failback=False,
     runs_with=("a",),
-    never_with=("b",),
+    prefers_apart=("b",),
     starts_after=("c",),
 )
 CONFIG = ClusterConfig(

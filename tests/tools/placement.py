@@ -29,7 +29,7 @@ def _print_case(seed: int) -> int:
     print(*transcript.format_entries(case.world.log), sep="\n")
     print({node: config.fence_method(node) for node in config.nodes})
     for group in config.groups:
-        options = ("prefer", "exclusive", "failback", "runs_with", "never_with", "starts_after")
+        options = ("prefer", "exclusive", "failback", "runs_with", "prefers_apart", "starts_after")
         print(group.name, *(f"{option}={getattr(group, option)}" for option in options if getattr(group, option)))
     print(*case.history, *case.problems, sep="\n")
     return 1 if case.problems else 0

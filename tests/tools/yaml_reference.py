@@ -223,7 +223,7 @@ def _render_group_table() -> str:
             NO_DEFAULT,
             "Run on the same node as the other group, and move with it. Do not start while it is not running",
         ),
-        "never_with": (
+        "prefers_apart": (
             group_list,
             NO_DEFAULT,
             "Avoid the other group's node if another is available. The group listed later in haresources moves",

@@ -524,7 +524,7 @@ async def test_log_page_keeps_the_end_of_the_journal_in_view() -> None:
 async def test_only_the_actions_of_the_backend_are_offered() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(GROUP_ROW)
-        pacemaker_only = {"group.ban", "group.promote", "group.unmanage"}
+        pacemaker_only = {"group.ban", "group.promote"}
         assert "ui.output" in offered_ids(tui) and not pacemaker_only & offered_ids(tui)
         assert [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(f"move {GROUP} {NODE2}")]
         get_connection(tui.app.model).capabilities = PACEMAKER_ABILITIES

@@ -65,7 +65,7 @@ class _PlacementTranslator:
                 self._add_colocation(group_id, "runs-with", self._get_anchor(other), "INFINITY")
         else:
             self._add_preferences(group, group_id)
-            for other in group.never_with:
+            for other in group.prefers_apart:
                 self._add_colocation(group_id, "avoids", self._get_anchor(other), str(-APART_FACTOR * self._unit))
             if hosts := _choose_ping_hosts(self._config, group):
                 self._add_rule(group_id, "connected", CONNECTIVITY_FACTOR, [self._add_ping_clone(hosts)[1]])

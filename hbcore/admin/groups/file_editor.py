@@ -51,7 +51,12 @@ from hbcore.model.config import (
 )
 from hbcore.redact import MASK, mask_secrets
 
-CONSTRAINT_KEYS = {"runs-with": "runs_with", "never-with": "never_with", "starts-after": "starts_after"}  # in YAML
+# The key of each kind in hbcore.yaml.
+CONSTRAINT_KEYS = {
+    "runs-with": "runs_with",
+    "prefers-apart": "prefers_apart",
+    "starts-after": "starts_after",
+}
 
 
 class GroupFileEditor:
@@ -564,7 +569,7 @@ class GroupFileEditor:
         if constraint.group == constraint.other:
             raise ControlError("constraint-self-reference", kind=constraint.kind, group=constraint.group)
         self.yaml = yaml_edit.add_item(self.yaml, self._get_constraint_path(constraint), constraint.other)
-        if constraint.kind == "never-with":
+        if constraint.kind == "prefers-apart":
             args = {"group": constraint.group, "other": constraint.other}
             self.notes.append(settings.make_finding("warning", "constraint-not-strict", **args))
 

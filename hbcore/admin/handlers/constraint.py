@@ -139,5 +139,5 @@ def _to_api(item: Constraint) -> ConstraintInfo:
 
 def _select_matches(constraints: Sequence[ConstraintInfo], wanted: ConstraintInfo) -> list[ConstraintInfo]:
     """Return the constraints that mean the same as `wanted`. Anti-colocation has no direction."""
-    pairs = [(wanted.group, wanted.other), *([(wanted.other, wanted.group)] if wanted.kind == "never-with" else [])]
+    pairs = [(wanted.group, wanted.other), *([(wanted.other, wanted.group)] if wanted.kind == "prefers-apart" else [])]
     return [item for item in constraints if item.kind == wanted.kind and (item.group, item.other) in pairs]

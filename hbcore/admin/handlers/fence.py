@@ -248,7 +248,7 @@ def refuse_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def refuse_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan:
-    raise ControlError("pcmk-use-instead", command="hbctl group delete DEVICE")
+    raise ControlError("pcmk-use-instead", command="hbctl group remove DEVICE")
 
 
 # -- Testing -----------------------------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from hbcore.admin.groups import cib_editor
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import ignore_unknown, make_rename_note
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.group import AddGroup, DeleteGroup, EditGroup
+from hbcore.api.requests.group import AddGroup, EditGroup, RemoveGroup
 from hbcore.pacemaker.cib import groups
 
 
@@ -44,7 +44,7 @@ def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
 
 
 @plan_change.register
-def plan_delete(request: DeleteGroup, context: AdminContext) -> ChangePlan:
+def plan_remove(request: RemoveGroup, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
     with ignore_unknown(editor.notes, "haresources"):
         editor.delete_group(editor.find_group(request.group), keep_comments=request.keep_comments)
@@ -62,7 +62,7 @@ def plan_pacemaker_edit(request: EditGroup, context: AdminContext) -> ChangePlan
 
 
 @plan_pacemaker_change.register
-def plan_pacemaker_delete(request: DeleteGroup, context: AdminContext) -> ChangePlan:
+def plan_pacemaker_remove(request: RemoveGroup, context: AdminContext) -> ChangePlan:
     def delete(draft: CibDraft) -> str:
         with ignore_unknown(draft.notes, "CIB"):
             groups.delete(draft.cib, cib_editor.find_group(draft, request.group))

@@ -9,7 +9,7 @@ from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, make_instance_warning, parse_policy
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
-from hbcore.api.requests.resource import AddResource, DisableResource, EnableResource, RemoveResource, SetResource
+from hbcore.api.requests.resource import AddResource, DisableResource, EditResource, EnableResource, RemoveResource
 from hbcore.config.edit import group_edit, yaml_edit
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax.address import looks_like_ipv6
@@ -42,7 +42,7 @@ def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
 
 
 @plan_change.register
-def plan_set(request: SetResource, context: AdminContext) -> ChangePlan:
+def plan_edit(request: EditResource, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
     group, index = editor.find_resource(request.resource, request.group)
     resource = group_edit.list_resources(editor.files, group)[index]
@@ -88,7 +88,7 @@ def plan_pacemaker_add(request: AddResource, context: AdminContext) -> ChangePla
 
 
 @plan_pacemaker_change.register
-def plan_pacemaker_set(request: SetResource, context: AdminContext) -> ChangePlan:
+def plan_pacemaker_edit(request: EditResource, context: AdminContext) -> ChangePlan:
     def update(draft: CibDraft) -> str:
         group, resource = cib_editor.find_resource(draft, request.resource, request.group)
         policy = parse_policy(request.policy, is_pacemaker=True)

@@ -9,7 +9,7 @@ from msgspec import Meta
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.base import ApiStruct
 
-ConstraintKind = Literal["runs-with", "never-with", "starts-after", "prefers", "avoids"]
+ConstraintKind = Literal["runs-with", "prefers-apart", "starts-after", "prefers", "avoids"]
 ConstraintRole = Literal["started", "promoted", "unpromoted"]
 LOCATION_KINDS = ("prefers", "avoids")  # their other side is a node
 SCORE_PATTERN = r"^(INFINITY|[0-9]{1,6})$"
@@ -57,14 +57,14 @@ class AddConstraint(ChangeRequest, frozen=True, kw_only=True):
 
     Attributes:
         group: The constrained group.
-        kind: Colocation ("runs-with"), anti-colocation ("never-with"), ordering ("starts-after") or location
+        kind: Colocation ("runs-with"), anti-colocation ("prefers-apart"), ordering ("starts-after") or location
             ("prefers", "avoids").
         other: The group that it depends on or avoids. For a location, the node.
         role: The instances of `group` that are meant, if it is a promotable clone; "started" means all. The default is
             "promoted" for a colocation with anything but a plain clone, and otherwise "started".
         other_role: The same for `other`. The default is "promoted".
-        score: The strength; "INFINITY" is mandatory. That is the default, except for "prefers" with 100. An ordering is
-            either mandatory or, with "0", optional.
+        score: The strength; "INFINITY" is mandatory. That is the default, except for "prefers" with 100 and
+            "prefers-apart" with 10000. An ordering is either mandatory or, with "0", optional.
     """
 
     COMMAND = "constraint add"
@@ -81,7 +81,7 @@ class AddConstraint(ChangeRequest, frozen=True, kw_only=True):
 class RemoveConstraint(ChangeRequest, frozen=True, kw_only=True):
     """Remove the constraints of one kind between two groups in any role, or one Pacemaker constraint by its `id`.
 
-    The other fields are those of `AddConstraint`; "never-with" matches in either direction.
+    The other fields are those of `AddConstraint`; "prefers-apart" matches in either direction.
     """
 
     COMMAND = "constraint remove"

@@ -29,7 +29,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
             (hbcored only).
         starts_after: The groups that must be running before it starts.
         runs_with: The group with which it shares a node. Only Pacemaker accepts several.
-        never_with: The groups with which it does not share a node.
+        prefers_apart: The groups whose node it avoids if another node is available.
         policy: Settings of its resources, as RESOURCE:KEY=VALUE with the keys of hbcore.yaml. RESOURCE may also be a
             position in the resulting start order, counted from 1. Pacemaker adds the keys "promote_timeout",
             "demote_timeout", "promoted_monitor_interval" and "meta.NAME".
@@ -46,7 +46,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     options: Annotated[dict[str, Annotated[str, Meta(max_length=64)]], Meta(max_length=64)] = {}
     starts_after: WordList | None = None
     runs_with: WordList | None = None
-    never_with: WordList | None = None
+    prefers_apart: WordList | None = None
     policy: WordList = []
     resource_check: PairList = []
     check: PairList = []
@@ -56,7 +56,7 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
     @property
     def constraints(self) -> dict[str, list[str]]:
         """The constraints that are given, by `hbcore.api.requests.constraint.ConstraintKind`."""
-        given = {"starts-after": self.starts_after, "runs-with": self.runs_with, "never-with": self.never_with}
+        given = {"starts-after": self.starts_after, "runs-with": self.runs_with, "prefers-apart": self.prefers_apart}
         return {kind: others for kind, others in given.items() if others is not None}
 
 
@@ -116,7 +116,7 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
         return super().format_field("add" if name == "resource" else name, value)
 
 
-class DeleteGroup(ChangeRequest, frozen=True, kw_only=True):
+class RemoveGroup(ChangeRequest, frozen=True, kw_only=True):
     """Stop a group and delete it, along with the constraints that refer to it.
 
     Attributes:
@@ -124,7 +124,7 @@ class DeleteGroup(ChangeRequest, frozen=True, kw_only=True):
         keep_comments: Keep its comments in haresources.
     """
 
-    COMMAND = "group delete"
+    COMMAND = "group remove"
     ARGUMENTS = ("group",)
 
     group: str

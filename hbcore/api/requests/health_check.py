@@ -45,8 +45,8 @@ class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):
     """Set or remove the check that runs where a resource runs, and whose failure counts as a failure of the resource.
 
     Attributes:
-        resource: As in `SetResource.resource`.
-        group: As in `SetResource.group`.
+        resource: As in `EditResource.resource`.
+        group: As in `EditResource.group`.
         check: The settings to change.
         remove: Remove the check.
     """

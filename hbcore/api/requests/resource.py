@@ -82,7 +82,7 @@ class AddResource(ChangeRequest, frozen=True, kw_only=True):
         return _format_params(value) if name == "params" else super().format_field(name, value)
 
 
-class SetResource(ChangeRequest, frozen=True, kw_only=True):
+class EditResource(ChangeRequest, frozen=True, kw_only=True):
     """Change some parameters or the policy of a resource, and keep the rest.
 
     Attributes:
@@ -92,7 +92,7 @@ class SetResource(ChangeRequest, frozen=True, kw_only=True):
         policy: The settings to change.
     """
 
-    COMMAND = "resource set"
+    COMMAND = "resource edit"
     ARGUMENTS = ("resource", "params")
 
     resource: str
@@ -109,7 +109,7 @@ class RemoveResource(ChangeRequest, frozen=True, kw_only=True):
 
     Attributes:
         resource: The resource.
-        group: As in `SetResource.group`.
+        group: As in `EditResource.group`.
     """
 
     COMMAND = "resource remove"

@@ -1,4 +1,4 @@
-"""`hbctl fence list | agents | add | remove | test`."""
+"""`hbctl fence list | add | remove | test`."""
 
 from __future__ import annotations
 
@@ -14,16 +14,13 @@ from hbcore.api.requests.fence import (
     AddFenceDevice,
     CheckFenceDevices,
     CheckNewFenceDevice,
-    DescribeFenceAgent,
     FencingInfo,
-    ListFenceAgents,
     ListFenceDevices,
     RemoveFenceDevice,
 )
 from hbcore.cli import render
 from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import Invocation, argument, command, config_option, edit_options, option
-from hbcore.cli.operate.agents import format_agent
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, print_json, print_lines, print_notice
 from hbcore.cli.passwords import parse_params, read_secret_file
 from hbcore.messages import format_message
@@ -52,23 +49,6 @@ def _build_rows(fencing: FencingInfo) -> Iterator[list[str]]:
             yield [node, label, str(device.level), device.agent, params]
         if method != "device":
             yield [node, label, "-", "-", "-"]
-
-
-@command
-@argument("agent", required=False, default="", help="help-fence-agents-agent")
-@config_option
-def list_agents(invocation: Invocation, agent: str) -> int:
-    result = (
-        run_query(invocation, DescribeFenceAgent(agent=agent)) if agent else run_query(invocation, ListFenceAgents())
-    )
-    if invocation.json:
-        print_json(result)
-    elif isinstance(result, list):
-        rows = [format_message("fence-agent-columns").split("|"), *([item.name, item.summary] for item in result)]
-        print_lines(render.format_table(rows, render.Colorizer(sys.stdout), indent=""))
-    else:
-        print_lines(format_agent(result))
-    return EXIT_OK
 
 
 @command

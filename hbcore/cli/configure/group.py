@@ -1,4 +1,4 @@
-"""`hbctl group add | edit | delete | test`."""
+"""`hbctl group add | edit | remove | test`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from hbcore.api.requests.failover import RunFailoverTest
-from hbcore.api.requests.group import AddGroup, DeleteGroup, EditGroup, GroupSettings, ResourceAddition
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, RemoveGroup, ResourceAddition
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import (
     HbctlCommand,
@@ -43,7 +43,7 @@ _settings_options = combine_decorators(
     ),
     option("--starts-after", help="help-group-starts-after", **_GROUP_LIST),
     option("--runs-with", help="help-group-runs-with", **_GROUP_LIST),
-    option("--never-with", help="help-group-never-with", **_GROUP_LIST),
+    option("--prefers-apart", help="help-group-prefers-apart", **_GROUP_LIST),
     option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
     option("--resource-check", metavar="RESOURCE KEY=VALUE", nargs=2, multiple=True, help="help-group-resource-check"),
     option("--check", metavar="NAME KEY=VALUE", nargs=2, multiple=True, help="help-group-set-check"),
@@ -132,8 +132,8 @@ def edit(
 @argument("group", help="help-group-full-name")
 @option("--keep-comments", is_flag=True, help="help-group-comments")
 @edit_options
-def delete(invocation: Invocation, group: str, keep_comments: bool) -> int:
-    return run_change(invocation, DeleteGroup(group=group, keep_comments=keep_comments))
+def remove(invocation: Invocation, group: str, keep_comments: bool) -> int:
+    return run_change(invocation, RemoveGroup(group=group, keep_comments=keep_comments))
 
 
 @command

@@ -1,4 +1,4 @@
-"""`hbctl resource add | set | remove | disable | enable`."""
+"""`hbctl resource add | edit | remove | disable | enable`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import click
 from hbcore.api.requests.resource import (
     AddResource,
     DisableResource,
+    EditResource,
     EnableResource,
     PolicySettings,
     RemoveResource,
-    SetResource,
 )
 from hbcore.cli.changes import run_change
 from hbcore.cli.command import Invocation, argument, combine_decorators, command, edit_options, option
@@ -73,10 +73,10 @@ def add(
 @option("--group", metavar="GROUP", help="help-resource-of-group")
 @_policy_options
 @edit_options
-def set_resource(invocation: Invocation, resource: str, params: Sequence[str], group: str | None, **policy: Any) -> int:
+def edit(invocation: Invocation, resource: str, params: Sequence[str], group: str | None, **policy: Any) -> int:
     if not params and _build_policy(**policy) == PolicySettings():
-        raise click.UsageError(format_message("usage-resource-set"), click.get_current_context())
-    request = SetResource(resource=resource, params=parse_params(params), group=group, policy=_build_policy(**policy))
+        raise click.UsageError(format_message("usage-resource-edit"), click.get_current_context())
+    request = EditResource(resource=resource, params=parse_params(params), group=group, policy=_build_policy(**policy))
     return run_change(invocation, request)
 
 

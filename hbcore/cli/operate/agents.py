@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
 from functools import partial
 from typing import Literal, TypeVar, get_args
@@ -20,6 +21,7 @@ from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.journal import JournalFollower
 from hbcore.api.client.peer_sessions import resolve_node_target
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.fence import DescribeFenceAgent, ListFenceAgents
 from hbcore.api.schema.agents import (
     HOOKS_RESOURCE,
     MAX_JOURNAL_ENTRIES,
@@ -33,6 +35,7 @@ from hbcore.api.schema.agents import (
 from hbcore.api.schema.base import Operation
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
+from hbcore.cli.changes import run_query
 from hbcore.cli.command import Invocation, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_NOT_PERMITTED, EXIT_OK, print_json, print_lines, print_notice
 from hbcore.cli.prompts import get_host_key_prompt
@@ -184,11 +187,10 @@ def list_agents(invocation: Invocation, pattern: str, kind: AgentClass | Literal
 
         return await offline_agents.list_agents(kind)
 
-    names = _query_agents(
-        invocation,
-        lambda client: client.list_agents(fencing=True) if kind == "stonith" else client.list_agents(kind),
-        list_locally,
-    )
+    if kind == "stonith":
+        names = _list_fence_agents(invocation)
+    else:
+        names = _query_agents(invocation, lambda client: client.list_agents(kind), list_locally)
     names = [name for name in names if fnmatchcase(name.lower(), f"*{pattern.lower()}*")]
     print_json(names) if invocation.json else print_lines(names)
     if pattern and not names and not invocation.json:
@@ -204,14 +206,25 @@ def show(invocation: Invocation, name: str) -> int:
 
         return await offline_agents.describe_agent(name)
 
-    agent = _query_agents(invocation, lambda client: client.describe_agent(name), describe_locally)
+    if name.startswith("fence_"):
+        agent = run_query(invocation, DescribeFenceAgent(agent=name))
+    else:
+        agent = _query_agents(invocation, lambda client: client.describe_agent(name), describe_locally)
     if invocation.json:
         print_json(agent)
     else:
-        print_lines(format_agent(agent))
+        print_lines(_format_agent(agent))
         if agent.problem is not None:
             print_notice(f"{invocation.tool}: {agent.problem.text}")
     return EXIT_OK if agent.problem is None else EXIT_FAILURE
+
+
+def _list_fence_agents(invocation: Invocation) -> list[str]:
+    """Return the names under which a running Pacemaker knows the agents, or else those for `hbctl fence add`."""
+    with suppress(ControlError):  # the second query needs no daemon, and reports any other problem
+        if names := invocation.query_api(lambda client: client.list_agents(fencing=True)):
+            return names
+    return [agent.name for agent in run_query(invocation, ListFenceAgents())]
 
 
 def _query_agents(
@@ -227,7 +240,7 @@ def _query_agents(
     return invocation.run_until_interrupted(inspect())
 
 
-def format_agent(agent: AgentDetails) -> Iterator[str]:
+def _format_agent(agent: AgentDetails) -> Iterator[str]:
     """Yield an agent's path, description and parameters, the required ones first."""
     if agent.path:
         yield format_message("agent-header", name=agent.name, kind=agent.kind or "-", path=agent.path)

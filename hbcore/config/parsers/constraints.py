@@ -1,6 +1,6 @@
-"""Parse and validate the constraints between groups in hbcore.yaml: `runs_with`, `never_with` and `starts_after`.
+"""Parse and validate the constraints between groups in hbcore.yaml: `runs_with`, `prefers_apart` and `starts_after`.
 
-The resulting constraints never contradict each other. A `never_with` constraint is stored only on the group that
+The resulting constraints never contradict each other. A `prefers_apart` constraint is stored only on the group that
 comes later in haresources, so that group is the one that moves to keep the two apart.
 """
 
@@ -56,7 +56,7 @@ def apply_constraints(
                 report.error(target.line, "constraint-self-reference", kind=kind, group=name)
             elif kind == "runs_with" and graph[name][kind] and other not in graph[name][kind]:
                 report.error(target.line, "constraint-one-primary", group=name, first=graph[name][kind][0], other=other)
-            elif kind == "never_with":
+            elif kind == "prefers_apart":
                 later, earlier = (name, other) if position[name] > position[other] else (other, name)
                 apart.append((target.line, later, earlier))
             elif name in _find_reachable(other, graph, ("runs_with", "starts_after")):
@@ -65,7 +65,7 @@ def apply_constraints(
                 graph[name][kind].append(other)
     for line, later, earlier in apart:
         if _find_reachable(later, graph, ("runs_with",)).isdisjoint(_find_reachable(earlier, graph, ("runs_with",))):
-            graph[later]["never_with"].append(earlier)
+            graph[later]["prefers_apart"].append(earlier)
         else:
             report.error(line, "constraint-conflict", group=later, other=earlier)
     return tuple(

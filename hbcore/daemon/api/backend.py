@@ -93,7 +93,7 @@ ABILITIES = BackendCapabilities(
         "note",
         "starts-after",
         "runs-with",
-        "never-with",
+        "prefers-apart",
         "check",
         *(option.name for option in GROUP_OPTIONS.values()),
     ],

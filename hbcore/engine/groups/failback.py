@@ -34,7 +34,7 @@ class FailbackLimiter(Struct):
         """Record an automatic move to another node.
 
         A failback counts only if it follows a fault on the preferred node. Other automatic moves, such as
-        those caused by a `never_with` constraint, always count.
+        those caused by a `prefers_apart` constraint, always count.
         """
         if self.unplanned or not is_failback:
             self.history_s = (*self.history_s, now_s)[-HISTORY_LENGTH:]

@@ -134,7 +134,7 @@ class Group:
     def mark_removed(self, servers: tuple[str, ...], now_ns: int) -> None:
         """Note that the configuration no longer has the group, and drop its references to other groups and nodes."""
         self.configured = replace(
-            self.definition, prefer=servers, runs_with=(), never_with=(), starts_after=(), checks=()
+            self.definition, prefer=servers, runs_with=(), prefers_apart=(), starts_after=(), checks=()
         )
         self._use_definition(self.configured, now_ns)
         self.is_removed = True

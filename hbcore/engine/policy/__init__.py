@@ -15,7 +15,7 @@ The other modules serve both modes:
 * `eligibility` decides which nodes can run a group.
 * `target_placement` says where each group belongs, and `placement` decides when its owner moves it there.
 * `health` turns the results of health checks into eligibility and ranking.
-* `constraints` evaluates `runs_with`, `starts_after` and `never_with`.
+* `constraints` evaluates `runs_with`, `starts_after` and `prefers_apart`.
 * `dependents` stops a group before the one that it runs with and starts after.
 * `influence` keeps a group off the nodes on which a group that runs with it cannot run.
 * `delayed_takeover` reserves a group for its owner.

@@ -2,7 +2,7 @@
 
     runs_with:    The group runs on the same node as the other group, and waits until that group runs.
     starts_after: The group starts once the other group runs on any node. It keeps running if that group stops later.
-    never_with:   The group avoids the other group's node as long as another node can run it.
+    prefers_apart:   The group avoids the other group's node as long as another node can run it.
 
 A group that is colocated with another is its "dependent". It counts as a part of its "primary", the group at the end
 of that chain, and so do its anti-colocations. Of two primaries that must stay apart, the one listed later in
@@ -105,9 +105,9 @@ class ConstraintIndex(Struct, frozen=True):
 
 def symmetric_apart(groups: Sequence[GroupDef]) -> dict[str, tuple[str, ...]]:
     """Map each group name to the groups that it must stay apart from, whichever side declares the constraint."""
-    apart = {group.name: group.never_with for group in groups}
+    apart = {group.name: group.prefers_apart for group in groups}
     for group in groups:
-        for other in group.never_with:
+        for other in group.prefers_apart:
             apart[other] = (*apart[other], group.name)
     return apart
 

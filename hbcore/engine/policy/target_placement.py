@@ -238,7 +238,7 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
         for node in list_wanted_nodes(state, group, holder, assumed)
         if node == holder or (node in others and _has_failback_delay_passed(state, group, holder, node, now_ns))
     ]
-    if any(map(state.maintenance_of, group.definition.never_with)):  # its recorded owner may be out of date
+    if any(map(state.maintenance_of, group.definition.prefers_apart)):  # its recorded owner may be out of date
         others = [node for node in others if node in wanted]
     return NodeOptions(location, (holder, *others), tuple(wanted))
 

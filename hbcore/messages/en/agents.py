@@ -60,9 +60,9 @@ MESSAGES: dict[str, str] = {
     "script-signaled-silent": "{path} {operation} was terminated by a signal (exit code {exit}) with no output. A "
     "script that calls killall or pkill with its own name kills itself",
     "script-timeout": "{path} {operation} was killed after {seconds} s, so the state is unknown. To raise the "
-    "timeout: `hbctl resource set {resource} --group {group} --{action}-timeout DURATION`. Output: {output}",
+    "timeout: `hbctl resource edit {resource} --group {group} --{action}-timeout DURATION`. Output: {output}",
     "script-timeout-silent": "{path} {operation} was killed after {seconds} s, so the state is unknown. To raise the "
-    "timeout: `hbctl resource set {resource} --group {group} --{action}-timeout DURATION`. No output",
+    "timeout: `hbctl resource edit {resource} --group {group} --{action}-timeout DURATION`. No output",
     "script-killed-silent": "{path} {operation} was killed, so the state is unknown. No output",
     "script-hung-silent": "{path} {operation} could not be killed: process {pids} hangs in the kernel, so the state "
     "is unknown",
@@ -98,7 +98,7 @@ MESSAGES: dict[str, str] = {
     "Repair that script, or set KillMode=mixed for the unit",
     "unit-survives": "{unit} has failed, but its process {pids} is still running",
     "unit-timeout": "{unit}: {operation} timed out after {seconds} s, so the state is unknown. To raise the timeout: "
-    "`hbctl resource set {resource} --group {group} --{action}-timeout DURATION`",
+    "`hbctl resource edit {resource} --group {group} --{action}-timeout DURATION`",
     "unit-refused": "{unit}: systemd refused the {operation} request: {reason}",
     "systemd-unreachable": "{unit}: cannot connect to systemd: {reason}",
     "resource-without-script": "no executable script for {kind} (found: {path})",

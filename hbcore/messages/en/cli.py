@@ -133,7 +133,7 @@ MESSAGES: dict[str, str] = {
     "help-output-resource": "resource name from `hbctl status` or a unique prefix, or `hooks` for the groups' hooks",
     "help-operation": "show only this operation",
     "help-output-event": "show only the hooks of this event",
-    "help-class": "list only this class",
+    "help-class": "list only this class; stonith lists the fence agents",
     "help-config-directory": "configuration directory (default /etc/ha.d)",
     "severity-error": "error",
     "severity-warning": "warning",
@@ -201,10 +201,10 @@ MESSAGES: dict[str, str] = {
     "password-in-arguments": "Other users can see the value of {name} in this command line. Write {name}=- instead, "
     "and hbctl will prompt for it or read it from standard input.",
     "password-unusable": "The value of {name} is empty, or contains ::, which would start another parameter. To "
-    "use such a value, run `hbctl resource set RESOURCE {name}=-`.",
+    "use such a value, run `hbctl resource edit RESOURCE {name}=-`.",
     "group-unsafe": "Nothing was written: this edit would also have changed other parts of the configuration. "
     "This is a bug in hbctl; please report it and include the configuration.",
-    "group-last-resource": "{group} would have no resources left. To delete it, run `hbctl group delete {group}`.",
+    "group-last-resource": "{group} would have no resources left. To remove it, run `hbctl group remove {group}`.",
     "review-refused": "Nothing was written: the new configuration has errors.",
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
     "node that has quorum. If the other nodes are stopped, start them, or edit the files and run `hbctl config apply "

@@ -452,14 +452,14 @@ YAML = {
     "sh -c 'COMMAND'",
     "run-user-bad": "`user` must be a user name, such as nobody",
     "too-many-hooks": "more than {limit} {event} hooks: combine them in a script",
-    "constraint-bad": "`{kind}` takes the name of another group. `starts_after` and `never_with` also take a list",
+    "constraint-bad": "`{kind}` takes the name of another group. `starts_after` and `prefers_apart` also take a list",
     "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
     "constraint-one-primary": "`runs_with` takes one group, but {group} has {first} and {other}. Keep one, and let "
     "that group run with the other",
     "constraint-self-reference": "`{kind}` of {group} refers to the group itself",
     "constraint-cycle": "circular dependency between {group} and {other}: remove this `{kind}`",
     "constraint-conflict": "{group} cannot run both together with and apart from {other}: remove `runs_with` or "
-    "`never_with`",
+    "`prefers_apart`",
     "fencing-disks": "{agent} requires `devices`: a comma-separated list of shared disks, named as on every node "
     "(/dev/disk/by-id/wwn-...)",
     "fencing-fabric": "{agent} would only disconnect the node, which could then write again once it is reconnected. "

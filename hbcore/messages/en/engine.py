@@ -219,7 +219,7 @@ MESSAGES: dict[str, str] = {
     "why-dependent-cannot-run": "avoids a node on which a colocated group ({dependents}) has failed or cannot run. "
     "Repair that group and clean it up, or stop it",
     "why-dependent-waits": "is about to move, because a colocated group ({dependents}) cannot run on {node}",
-    "why-keeps-apart": "must not share a node with {never_with} (anti-colocation), and another node can run it",
+    "why-keeps-apart": "avoids the node of {prefers_apart} (anti-colocation), and another node can run it",
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",
     "why-address-no-device": "the interface for its virtual IP is missing on {node}",

@@ -5,9 +5,6 @@ MESSAGES: dict[str, str] = {
     "help-fence-list": "List the fence devices and unprotected nodes. Devices are tried in the order of their LEVEL, "
     "and all devices of a level must succeed. No device is contacted; use `hbctl fence test` for that.",
     "example-fence-list": "hbctl fence list",
-    "help-fence-agents": "List the fence agents, or show the parameters of one.",
-    "example-fence-agents": "hbctl fence agents\nhbctl fence agents fence_ipmilan",
-    "help-fence-agents-agent": "the fence agent to describe",
     "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the package "
     "fence-agents on all nodes first. The password is stored in a private file on each node. The device is then tested "
     "from the other nodes, without powering anything off. To use a watchdog instead, with three or more nodes, run "
@@ -36,7 +33,6 @@ MESSAGES: dict[str, str] = {
     "usage-fence-agent": "Give the node and the fence agent before the parameters.",
     # Tables
     "fence-columns": "NODE|METHOD|LEVEL|AGENT|PARAMETERS",
-    "fence-agent-columns": "AGENT|DESCRIPTION",
     "fence-label-device": "device",
     "fence-label-watchdog": "watchdog",
     "fence-label-timeout": "none",

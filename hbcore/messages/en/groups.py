@@ -12,9 +12,9 @@ MESSAGES: dict[str, str] = {
     "empty value, as in --runs-with '', removes a setting.",
     "example-group-edit": "hbctl group edit web --prefer node2 --failback manual\n"
     "hbctl group edit web --set 192.168.100.100 192.168.100.110/24",
-    "help-group-delete": "Stop a group and delete it. Its comments, and the constraints that refer to it, are deleted "
+    "help-group-remove": "Stop a group and remove it. Its comments, and the constraints that refer to it, are removed "
     "too.",
-    "example-group-delete": "hbctl group delete web",
+    "example-group-remove": "hbctl group remove web",
     "help-group-full-name": "the group's full name or address, as in `hbctl group list`",
     # The options in `hbcore.group_options`
     "group-option-all-fail": "If all nodes fail",
@@ -48,8 +48,7 @@ MESSAGES: dict[str, str] = {
     # Other options of `hbctl group`
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
     "help-group-runs-with": "the group whose node this one follows; it does not start without it",
-    "help-group-never-with": "groups that must not share its node (hbcored makes an exception if only one node is "
-    "left)",
+    "help-group-prefers-apart": "groups whose node it avoids if another node is available",
     "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
     "edit {group}`.",
     "group-already-renamed": "There is no group {old}, but {group} already has the requested name and settings.",
@@ -58,17 +57,17 @@ MESSAGES: dict[str, str] = {
     "option-choice": "{option} must be one of: {allowed}.",
     "options-conflict": "Use only one of these options: {options}.",
     "resource-control-character": "A resource cannot contain control characters or exceed {limit} bytes here. Set such "
-    "a parameter with `hbctl resource set RESOURCE NAME=VALUE`.",
+    "a parameter with `hbctl resource edit RESOURCE NAME=VALUE`.",
     # Resources
     "help-resource-add": "Add a resource to a group. A virtual IP goes after the group's other addresses, and any "
     "other resource at the end. `hbctl agent list` shows the available agents.",
     "example-resource-add": "hbctl resource add web systemd:nginx\n"
     "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --stop-timeout 5m",
-    "help-resource-set": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "
+    "help-resource-edit": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "
     "duration is in seconds or has a unit, as in 500ms or 2m. An empty value restores the default.",
-    "example-resource-set": "hbctl resource set apache2 --monitor-interval 30s --stop-timeout 2m\n"
-    "hbctl resource set pgsql 'start_opt=-p 5433' monitor_password=-\n"
-    "hbctl resource set pgsql --on-fail move",
+    "example-resource-edit": "hbctl resource edit apache2 --monitor-interval 30s --stop-timeout 2m\n"
+    "hbctl resource edit pgsql 'start_opt=-p 5433' monitor_password=-\n"
+    "hbctl resource edit pgsql --on-fail move",
     "help-resource-remove": "Remove a resource from its group. With hbcored, it keeps running until the group next "
     "stops or moves.",
     "example-resource-remove": "hbctl resource remove nginx\nhbctl resource remove Filesystem --group db",
@@ -97,11 +96,11 @@ MESSAGES: dict[str, str] = {
     "help-resource-per-node": "true if every node may run its own instance, so that several exclusive groups may "
     "contain it (hbcored only)",
     "usage-parameter": "parameter {position} is not written as NAME=VALUE",
-    "usage-resource-set": "specify a parameter as NAME=VALUE, or an option such as --monitor-interval",
+    "usage-resource-edit": "specify a parameter as NAME=VALUE, or an option such as --monitor-interval",
     "resource-exists": "{group} already has resource {resource}, with other settings or in another position. Use "
-    "`hbctl resource set {resource}`, or reorder it with `hbctl group edit`.",
+    "`hbctl resource edit {resource}`, or reorder it with `hbctl group edit`.",
     "resource-second-instance": "{group} already has {resource}, and this adds another instance of the same agent. To "
-    "change the existing one instead, use `hbctl resource set {resource} --group {group}`.",
+    "change the existing one instead, use `hbctl resource edit {resource} --group {group}`.",
     "group-address-first": "{resource} identifies the group, so adding {address} in front of it would restart the "
     "group. Add the address after it. If the order matters, change it afterward.",
     "group-address-later": "{resource} stays first and starts before {address}, so that the group does not restart. If "
@@ -137,7 +136,7 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
-    "group-storage-needed": "{dependent} depends on the storage of {group}. Delete {dependent} first, or remove its "
+    "group-storage-needed": "{dependent} depends on the storage of {group}. Remove {dependent} first, or remove its "
     "constraints with `hbctl constraint remove`",
     "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",
     "check-shared": "Check {name} is shared, so this also changes it for {groups}. To change only this group, remove "
@@ -151,12 +150,12 @@ MESSAGES: dict[str, str] = {
     "they already run together and start in order. With Pacemaker, this also changes the score of an existing one.",
     "example-constraint-add": "hbctl constraint add web runs-with db\n"
     "hbctl constraint add web starts-after db\n"
-    "hbctl constraint add dns2 never-with dns1\n"
+    "hbctl constraint add dns2 prefers-apart dns1\n"
     "hbctl constraint add db-clone prefers node1 --role promoted --score 50",
     "help-constraint-remove": "Remove a constraint.",
     "example-constraint-remove": "hbctl constraint remove web runs-with db",
-    "help-constraint-kind": "runs-with: GROUP follows OTHER to its node. never-with: they use different nodes (hbcored "
-    "makes an exception if only one node is left). starts-after: GROUP starts once OTHER is running. prefers, avoids: "
+    "help-constraint-kind": "runs-with: GROUP follows OTHER to its node. prefers-apart: they use different nodes "
+    "if possible. starts-after: GROUP starts once OTHER is running. prefers, avoids: "
     "GROUP is drawn to or kept off the node OTHER (Pacemaker)",
     "help-constraint-other": "the other group, or the node",
     "constraint-columns": "GROUP|CONSTRAINT|OTHER|SCORE|ID",

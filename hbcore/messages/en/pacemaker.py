@@ -147,8 +147,8 @@ MESSAGES: dict[str, str] = {
     "{group}, unattended",
     "pcmk-command": "{command}",
     "pcmk-reasons": "{reasons}",
-    "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "
-    "manage {group}, or hbctl maintenance off",
+    "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl "
+    "maintenance off --group {group}, or hbctl maintenance off",
     "pcmk-already-configured": "The cluster is already configured that way.",
     "pcmk-already-running": "{group} is already running on {node}.",
     "pcmk-still-standby": "{node} is still in standby. Check its attributes: cibadmin --query --scope nodes",
@@ -175,7 +175,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-monitor-disabled": "Its monitor is disabled, so a failure would go unnoticed.",
     "pcmk-monitor-missing": "It has no recurring monitor for its role, so a failure would go unnoticed.",
     "pcmk-alarm-monitor-disabled": "The monitor of {resources} is disabled, so a failure would go unnoticed. Enable "
-    "it: hbctl group manage {group}",
+    "it: hbctl maintenance off --group {group}",
     "pcmk-alarm-instances": "{group} runs {running} of {wanted} instances. {reason} If that is intended, lower its "
     "clone-max or replicas.",
     "pcmk-alarm-no-primary": "{group} has no primary. {reason}",
@@ -215,7 +215,7 @@ MESSAGES: dict[str, str] = {
     "that.",
     "pcmk-result-managed": "{group} is still managed, because a rule or a shared attribute set overrides the change.",
     "pcmk-result-unmanaged": "{group} is still unmanaged. End any maintenance of the cluster or of its node, and run: "
-    "hbctl group manage {group}",
+    "hbctl maintenance off --group {group}",
     "pcmk-result-unmonitored": "The monitor of {names} is still disabled. Enable it in the resource's template or "
     "shared operations.",
     "pcmk-result-enabled": "{group} may still start, because a rule or a shared attribute set overrides its "
@@ -231,7 +231,7 @@ MESSAGES: dict[str, str] = {
     # Redundancy, and changes that cannot take effect
     "pcmk-failover-blocked": "Group {group} cannot fail over: {reasons}.",
     "pcmk-alarm-monitor-missing": "No recurring monitor covers {resources} in its current role, so a failure would go "
-    "unnoticed. Add one with `hbctl resource set`: --monitor-interval, or --promoted-monitor-interval for a primary.",
+    "unnoticed. Add one with `hbctl resource edit`: --monitor-interval, or --promoted-monitor-interval for a primary.",
     "pcmk-refused-isolated": "The partition of {node} has no quorum or no designated controller (DC). A change made "
     "there would not reach the other nodes, and could overwrite their configuration when they rejoin. Use a node that "
     "has quorum.",
@@ -275,7 +275,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-timeouts": "timeouts: {times}",
     "pcmk-constraint-starts-after": "{group} starts after {other}.",
     "pcmk-constraint-runs-with": "{group} runs on the same node as {other}.",
-    "pcmk-constraint-never-with": "{group} never runs on the same node as {other}.",
+    "pcmk-constraint-prefers-apart": "{group} avoids the node of {other} if possible.",
+    "pcmk-constraint-always-apart": "{group} never runs on the same node as {other}.",
     "pcmk-constraint-other": "Constraint {id} applies to {names}.",
     "pcmk-fencing-level": "Fencing level {id} uses {device}.",
     "pcmk-template": "{name} inherits its agent or parameters from elsewhere in the configuration. Edit it with "

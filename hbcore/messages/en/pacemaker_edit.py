@@ -6,7 +6,7 @@ MESSAGES: dict[str, str] = {
     "The default is promoted for a colocation with anything but a plain clone",
     "help-constraint-other-role": "the same for OTHER; the default is promoted",
     "help-constraint-score": "INFINITY makes it mandatory, and a number a preference. The default is INFINITY, or 100 "
-    "for prefers. For starts-after, 0 makes it optional",
+    "for prefers and 10000 for prefers-apart. For starts-after, 0 makes it optional",
     "help-constraint-id": "remove the constraint with this ID, as shown by `hbctl constraint list`",
     "usage-constraint-remove": "specify either GROUP, the kind of constraint and OTHER, or --id",
     "constraint-score-form": "Enter INFINITY or a number from 0 to 999999",

@@ -35,7 +35,7 @@ MESSAGES: dict[str, str] = {
     "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
     "configuration. Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
-    "risk-fix-no-status": "give the script a status action, then run `hbctl resource set RESOURCE --has-status true`",
+    "risk-fix-no-status": "give the script a status action, then run `hbctl resource edit RESOURCE --has-status true`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
     "risk-fix-fencing-stopped": "find the cause with `hbctl fence test`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "

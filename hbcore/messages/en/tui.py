@@ -148,8 +148,6 @@ MESSAGES: dict[str, str] = {
     "tui-title-group-promote": "Promote {group} on {node}",
     "tui-title-group-ban": "Ban {group} from {node}",
     "tui-title-group-restart": "Restart {group}",
-    "tui-title-group-unmanage": "Unmanage {group}",
-    "tui-title-group-manage": "Manage {group}",
     "tui-title-cleanup": "Clean up {group}",
     "tui-title-force-quorum": "Force quorum",
     "tui-title-fence": "Fence {node}",

@@ -55,7 +55,7 @@ MESSAGES: dict[str, str] = {
     "tui-constraint-add": "Add a constraint",
     "tui-constraint-remove": "Remove the constraint {constraint}",
     "tui-constraint-runs-with": "runs on the same node as (colocation)",
-    "tui-constraint-never-with": "avoids the node of (anti-colocation)",
+    "tui-constraint-prefers-apart": "avoids the node of (anti-colocation)",
     "tui-constraint-starts-after": "starts after (ordering)",
     "tui-constraint-same": "Choose another group",
     "tui-constraint-one-group": "A constraint needs two groups.",

@@ -23,10 +23,12 @@ from hbcore.pacemaker.cib.ids import REFERENCE_TAGS
 from hbcore.pacemaker.cib.roles import PROMOTED, STARTED, UNPROMOTED
 
 CONSTRAINTS_PATH = "configuration/constraints"
-RELATIONS = ("starts-after", "runs-with", "never-with")  # the options of `hbctl group`
+RELATIONS = ("starts-after", "runs-with", "prefers-apart")  # the options of `hbctl group`
 COMPLEX_KIND = "other"
 PREFERRED_NODE = "home"
 PREFERRED_NODE_SCORE = 100
+APART_SCORE = 10_000  # outranks a preferred node and the usual stickiness of a whole group, as with hbcored
+_PREFERENCE_SCORES = {"prefers": PREFERRED_NODE_SCORE, "prefers-apart": APART_SCORE}  # other kinds are mandatory
 REFERENCE_ATTRS = {  # By tag, the attributes that name a resource or group. Other tags use CONSTRAINT_REF_ATTRS.
     **dict.fromkeys(REFERENCE_TAGS, ("id",)),
     "acl_permission": ("reference",),
@@ -69,7 +71,7 @@ class Constraint(Struct, frozen=True):
 
     def relates(self, group: str, kind: str, other: str) -> bool:
         """True if it is of this kind, and between these two in any role. Anti-colocation has no direction."""
-        pairs = [(group, other), *([(other, group)] if kind == "never-with" else [])]
+        pairs = [(group, other), *([(other, group)] if kind == "prefers-apart" else [])]
         return self.kind == kind and (self.group, self.other) in pairs and not self.is_override
 
 
@@ -85,12 +87,13 @@ def build_constraint(cib: Element, group: str, kind: str, other: str) -> Constra
 
 def _build_default(clones: Mapping[str, Element], group: str, kind: str, other: str) -> Constraint:
     group = _resolve_clone(clones, group)
+    score = _PREFERENCE_SCORES.get(kind, inf)
     if kind in LOCATION_KINDS:
-        return Constraint(group, kind, other, score=PREFERRED_NODE_SCORE if kind == "prefers" else inf)
+        return Constraint(group, kind, other, score=score)
     mode, other_mode = (roles.get_clone_mode(clones[name]) if name in clones else "no" for name in (group, other))
     role = PROMOTED if mode == "promotable" and kind != "starts-after" and other_mode != "yes" else STARTED
     other_role = PROMOTED if other_mode == "promotable" else STARTED
-    return Constraint(group, kind, _resolve_clone(clones, other), role, other_role)
+    return Constraint(group, kind, _resolve_clone(clones, other), role, other_role, score)
 
 
 def list_constraints(cib: Element) -> list[Constraint]:
@@ -325,7 +328,7 @@ def _parse_simple(element: Element, clones: Mapping[str, Element]) -> Constraint
         role, other_role = (_ROLES_BY_ACTION.get(action, "") for action in actions)
     else:
         score = parse_score(extra.pop("score", ""))
-        kind = (LOCATION_KINDS if element.tag == "rsc_location" else ("runs-with", "never-with"))[score < 0]
+        kind = (LOCATION_KINDS if element.tag == "rsc_location" else ("runs-with", "prefers-apart"))[score < 0]
         role, other_role = roles.parse_role(role), roles.parse_role(other_role)
     has_known_roles = {role, other_role} <= {STARTED, PROMOTED, UNPROMOTED}
     if not group or not other or score is None or not has_known_roles or extra.keys() - {"id"}:
@@ -364,7 +367,7 @@ def _write(cib: Element, constraint: Constraint) -> None:
         strength = {"kind": "" if constraint.score else "Optional"}
     else:
         role_values = ["" if role == STARTED else roles.format_role(cib, role) for role in both_roles]
-        strength = {"score": ("-" if kind in ("never-with", "avoids") else "") + format_score(constraint.score)}
+        strength = {"score": ("-" if kind in ("prefers-apart", "avoids") else "") + format_score(constraint.score)}
     values = dict(zip(_SIMPLE_ATTRS[tag], (constraint.group, constraint.other, *role_values), strict=True)) | strength
     element = _find_element(cib, constraint.id) if constraint.id else SubElement(_find_section(cib), tag)
     element.attrib = {"id": constraint.id or f"{constraint.group}-{kind}-{constraint.other}"}
@@ -379,8 +382,10 @@ def _describe(constraint: Constraint) -> str:
         name if role == STARTED else f"{name} ({role})"
         for name, role in ((constraint.group, constraint.role), (constraint.other, constraint.other_role))
     )
+    if constraint.kind == "prefers-apart" and constraint.score == inf:
+        return format_message("pcmk-constraint-always-apart", group=group, other=other)
     text = format_message(f"pcmk-constraint-{constraint.kind}", group=group, other=other)
-    if constraint.score == (PREFERRED_NODE_SCORE if constraint.kind == "prefers" else inf):
+    if constraint.score == _PREFERENCE_SCORES.get(constraint.kind, inf):
         return text
     return format_message("pcmk-constraint-score", text=text, score=format_score(constraint.score))
 

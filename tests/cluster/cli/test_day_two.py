@@ -159,7 +159,7 @@ def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
 
 def test_health_check_restarts_a_hung_service(admin: RemoteAdmin) -> None:
     c = admin.cluster
-    admin.change("resource set httpd --monitor-interval 30s --stop-timeout 2m")
+    admin.change("resource edit httpd --monitor-interval 30s --stop-timeout 2m")
     admin.change("resource check httpd --http http://127.0.0.1/ --interval 2s --fall 2")
     assert len({(c.directory(node, "config") / "hbcore.yaml").read_text() for node in HOST}) == 1
     hung, after = web_pids(c), last_event_id(c, "node1")
@@ -185,7 +185,7 @@ def test_groups_constraints_and_rollback(admin: RemoteAdmin) -> None:
     until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE2}, 60)
     admin.change("group edit dns --prefer node1")
     until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE1}, 60)
-    admin.change("group delete dns")
+    admin.change("group remove dns")
     assert map_owners(c) == {VIP: NODE1}
 
 

@@ -53,14 +53,14 @@ def test_group_of_an_unreachable_owner_cannot_be_deleted() -> None:
             c.cut_heartbeats("node1", node)
             c.cut_heartbeats(node, "node1")
         until(lambda: c.status("node2")["nodes"][0]["state"] == "offline")
-        assert_refused(c, f"group delete {VIP} --no-wait", "change-node-unreachable")
+        assert_refused(c, f"group remove {VIP} --no-wait", "change-node-unreachable")
         write_file(c.directory("node2", "log") / "haresources", f"node1 {VIP}/24 db\n")
         assert_refused(c, "config apply /var/log --force", "change-node-unreachable")
-        run(c, "resource set db --stop-timeout 77")
+        run(c, "resource edit db --stop-timeout 77")
         assert c.sole_writer() == "node1"
         c.heal()
         until(lambda: c.status("node2")["nodes"][0]["state"] == "online")
-        run(c, f"group delete {VIP}")
+        run(c, f"group remove {VIP}")
         assert c.sole_writer() is None
 
 
@@ -74,7 +74,7 @@ def test_addition_waits_for_a_slow_stop_and_is_refused_after_a_failed_one() -> N
         until(lambda: c.status("node2")["groups"][0]["state"] == "blocked", 60)
         add = f"group add {SECOND}/24 db --prefer node2"
         assert_refused(c, add, "change-stop-failed")
-        run(c, "resource set proxy --stop-timeout 77")
+        run(c, "resource edit proxy --stop-timeout 77")
         result = c.run("node2", sys.executable, "-c", COMMIT_WITHOUT_FORECAST, timeout=120)
         assert result.out.strip() == "change-stop-failed", result
 
@@ -83,7 +83,7 @@ def test_addition_waits_for_a_slow_stop_and_is_refused_after_a_failed_one() -> N
         run(c, f"group cleanup {VIP}")
         run(c, add)
         until(lambda: c.sole_writer() == "node2", 30)
-        run(c, f"group delete {SECOND} --no-wait")
+        run(c, f"group remove {SECOND} --no-wait")
         run(c, "group add 192.168.100.102/24 db --prefer node1")
         until(lambda: c.sole_writer() == "node1", 30)
         assert c.starts() == ["node1", "node2", "node1"]

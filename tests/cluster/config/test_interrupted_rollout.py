@@ -77,7 +77,7 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
             span_s = COMMIT_S if follows_write else 1.2 * change_s
             wait_s = span_s * (number + rng.random()) / rounds
             started_at = time.monotonic()
-            future = pool.submit(_change, c, ["delete" if before else "add", GROUP])
+            future = pool.submit(_change, c, ["remove" if before else "add", GROUP])
             if follows_write:
                 _await_first_write(c, future, before)
             time.sleep(wait_s)

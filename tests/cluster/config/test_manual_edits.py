@@ -120,7 +120,7 @@ def test_local_change_of_resources_needs_a_confirmation_that_is_not_visibly_fals
     add = f"group add {SECOND}/24"
     with start_pair() as c:
         assert refuse(c, "node2", f"{add} --local --others-stopped") == "local-server-running"
-        run(c, "node2", "resource set db --start-timeout 77 --local")
+        run(c, "node2", "resource edit db --start-timeout 77 --local")
         until(lambda: list_versions(c) == [2, 2], 30)
         stop_hbcored(c, "node2")
         assert refuse(c, "node2", f"{add} --others-stopped") == "local-address-answers"
@@ -129,7 +129,7 @@ def test_local_change_of_resources_needs_a_confirmation_that_is_not_visibly_fals
         assert list_versions(c) == [3, 2]
         assert "declared-off" not in {reason["code"] for reason in c.status("node1")["nodes"][1]["reasons"]}
         assert c.hbctl("node1", "maintenance", "on", "--yes").code == 0
-        assert refuse(c, "node1", f"group delete {VIP} --local --others-stopped") == "group-in-maintenance"
+        assert refuse(c, "node1", f"group remove {VIP} --local --others-stopped") == "group-in-maintenance"
 
 
 @pytest.mark.slow
@@ -245,7 +245,7 @@ def test_group_keeps_running_while_another_with_its_agent_is_added_and_deleted()
     with start_pair() as c:
         run(c, "node1", "group add db::first --prefer node1")
         assert c.run("node1", "sh", "-c", "echo kept >/var/log/data-first").code == 0  # a stop deletes the file
-        for command in ("group add db::second", "group delete db::second"):
+        for command in ("group add db::second", "group remove db::second"):
             run(c, "node1", command)
             assert c.run("node1", "cat", "/var/log/data-first").out == "kept\n"
 
@@ -260,10 +260,10 @@ def test_stop_follows_an_unnamed_group_through_commands_and_ends_with_it() -> No
         ):
             run(c, node, line)
             assert list_stopped(c, "node1") == list_stopped(c, "node2") == [address]
-        run(c, "node1", f"group delete {VIP}")
+        run(c, "node1", f"group remove {VIP}")
         run(c, "node2", "undo 6")
         assert (list_stopped(c, "node1"), list_running(c)) == ([VIP], [])
-        run(c, "node1", f"group delete {VIP}")
+        run(c, "node1", f"group remove {VIP}")
         run(c, "node1", f"group add {VIP}/24 db::new --prefer node1")
         assert list_running(c) == ["node1 new"]
 

@@ -47,7 +47,7 @@ def test_majority_accepts_a_change_and_minority_refuses_it() -> None:
         until(lambda: c.hbctl("node1", "fence", "confirm", "node3").code == 0)
         assert c.hbctl("node1", "group", "add", ADDRESS).code == 0
         power_off(c, "node2")
-        assert_refused(c, "change-no-quorum", "delete", ADDRESS)
+        assert_refused(c, "change-no-quorum", "remove", ADDRESS)
 
 
 def test_one_of_two_nodes_accepts_a_change_once_its_peer_is_confirmed_off() -> None:

@@ -52,7 +52,7 @@ def test_standby_without_a_new_agent_prevents_no_reload_change_or_failover() -> 
         run(c, "node1", f"resource add {VIP} app")
         start_hbcored(c, "node3")
         until(lambda: "why-script-missing-here" in alarms(c, "node3"), 60)
-        run(c, "node1", "resource set db --restarts 2")
+        run(c, "node1", "resource edit db --restarts 2")
         assert c.hbctl("node3", "system", "reload").code == 0
         path = c.directory("node3", "config") / "haresources"
         write_file(path, path.read_text() + "# edited\n")
@@ -86,7 +86,7 @@ def test_lost_version_prevents_a_takeover_until_the_operator_gives_it_up() -> No
     with DatabaseCluster(PAIR_WITH_WITNESS, yaml=YAML) as c:
         start_on_node1(c)
         stop_hbcored(c, "node2")
-        run(c, "node1", "resource set db --restarts 2")
+        run(c, "node1", "resource edit db --restarts 2")
         c.configure("node1", "boot-seconds", 600)
         c.power_off("node1")
         start_hbcored(c, "node2")
@@ -103,7 +103,7 @@ def test_survivor_commits_its_prepared_copy_if_the_committer_is_lost() -> None:
         c.configure("node1", "boot-seconds", 600)
         c.configure("node2", "fsync-ms", 1500)  # leaves time to hold back the commit on node1
         store = VersionStore(c.directory("node2", "config"))
-        pool.submit(c.hbctl, "node1", "resource", "set", "db", "--restarts", "2", "--yes")
+        pool.submit(c.hbctl, "node1", "resource", "edit", "db", "--restarts", "2", "--yes")
         until(lambda: store.read_prepared(2), 60)
         lock = os.open(c.directory("node1", "config") / ".versions", os.O_RDONLY)
         try:
@@ -144,7 +144,7 @@ def test_witness_that_cannot_fetch_a_version_still_votes_for_a_failover() -> Non
     with DatabaseCluster(PAIR_WITH_WITNESS, yaml=YAML) as c:
         start_on_node1(c)
         stop_hbcored(c, "node3")
-        run(c, "node1", "resource set db --restarts 2")
+        run(c, "node1", "resource edit db --restarts 2")
         c.run("node3", "nft", BLOCK_TUNNEL)
         start_hbcored(c, "node3")
         until(lambda: "alarm-config-outdated" in alarms(c, "node3"), 60)

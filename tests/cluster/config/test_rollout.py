@@ -47,7 +47,7 @@ def _haresources(c: Cluster) -> set[str]:
 
 def _delete_group(c: Cluster, group: str) -> None:
     """Delete the group and wait until both nodes have applied the change."""
-    result = c.hbctl("node1", "group", "delete", group, "--yes")
+    result = c.hbctl("node1", "group", "remove", group, "--yes")
     assert result.code == 0, result
     until(lambda: _owner(c, "node1", group) == _owner(c, "node2", group) == "" and len(_haresources(c)) == 1)
 
@@ -70,7 +70,7 @@ def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster
             f"group edit mail --prefer {HOST['node2']}",
             "group edit mail --failback auto",
             "group move mail node1 --for 1h",
-            "group delete mail",
+            "group remove mail",
         )
     ]
     assert '"undo-config-changed"' in c.hbctl("node2", "undo", history[0][1], "--json").out

@@ -146,7 +146,7 @@ def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
 
     outputs["recordings"] = until(read_recordings, 90, 0.5)
     assert [name for name, text in outputs.items() if "CANARY" in text] == []
-    assert c.hbctl(SERVER1, "group", "delete", "leaky", "--yes").code == 0
+    assert c.hbctl(SERVER1, "group", "remove", "leaky", "--yes").code == 0
 
 
 @pytest.mark.slow

@@ -335,7 +335,7 @@ BROKEN_FENCE_AGENT = "stonith:fence_legacy::plugin=none"
 
 @pytest.mark.slow
 def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "power", "--yes").code == 0
     preview = c.hbctl("node1", "group", "add", "192.168.100.101/24", "ocf:heartbeat:Dummy", "--dry-run")
     assert "Pacemaker starts no resources because fencing is enabled" in preview.out, preview
     c.hbctl("node1", "group", "add", BROKEN_FENCE_AGENT, "--name", "deaf", "--yes")
@@ -350,7 +350,7 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     result = c.hbctl("node1", "fence", "confirm", "node2", "--no-wait")
     assert result.code == 0, result
     until(lambda: website_owner(c) in ("node1", "node3"), START_TIMEOUT_S, 0.3)
-    assert c.hbctl("node1", "group", "delete", "deaf", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "deaf", "--yes").code == 0
     assert c.hbctl("node1", "group", "add", "stonith:fence_lab", "--name", "power", "--yes").code == 0
     c.power_on("node2")
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)

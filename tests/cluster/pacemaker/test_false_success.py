@@ -109,15 +109,15 @@ def test_disabled_monitor_is_a_warning_until_manage_enables_it(c: SampleCluster)
     c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
     c.settle()
     c.run("crm_resource --resource web --force-stop --force")
-    wait_for_health(c, WARNING, "hbctl group manage app")
-    hbctl(c, "group manage app")
+    wait_for_health(c, WARNING, "hbctl maintenance off --group app")
+    hbctl(c, "maintenance off --group app")
     until(lambda: c.read_mon("failures/failure[@op_key='web_monitor_10000']"), START_TIMEOUT_S, 0.5)
 
 
 def test_manage_ends_maintenance_and_online_ends_a_standby_until_reboot(c: SampleCluster) -> None:
     """ClusterLabs/pcs#234 and crmsh#893."""
     c.run("crm_resource --resource app --meta --set-parameter maintenance --parameter-value true")
-    hbctl(c, "group manage app")
+    hbctl(c, "maintenance off --group app")
     assert not c.read_mon("resources//resource[@managed='false']")
     c.run("crm_attribute --node node2 --lifetime reboot --name standby --update on")
     until(lambda: "node2" not in c.locate("db"), START_TIMEOUT_S, 0.5)
@@ -131,7 +131,7 @@ def test_resource_that_is_alone_in_a_set_is_deleted(c: SampleCluster) -> None:
     sets = "".join(f'<resource_set id="{n}-set"><resource_ref id="{n}"/></resource_set>' for n in ("x", "data", "app"))
     c.add_constraint(f'<rsc_order id="sets">{sets}</rsc_order>')
     c.settle()
-    hbctl(c, "group delete x --yes")
+    hbctl(c, "group remove x --yes")
     assert [item.get("id") for item in c.read_cib("resource_ref")] == ["data", "app"] and not c.locate("x")
     assert c.locate("web") and c.locate("db", "Promoted")
 

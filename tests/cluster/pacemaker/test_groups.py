@@ -74,13 +74,13 @@ def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     assert (shop["node"], shop["prefer"]) == ("node2", ["node2"])
 
     other = "ocf:pacemaker:Dummy"  # not httpd, which runs for website: Pacemaker would find it there and stop it
-    changes = "--set", IP, "192.168.100.102/24", "--drop", "shop-dummy", "--add", other, "--never-with", "website"
+    changes = "--set", IP, "192.168.100.102/24", "--drop", "shop-dummy", "--add", other, "--prefers-apart", "website"
     result = c.hbctl("node1", "group", "edit", "shop", *changes, "--yes")
     assert result.code == 0 and "shop-dummy will be stopped first" in result.out, result
     assert groups(c)["shop"] == ["ocf:heartbeat:IPaddr2", other]
     assert "inet 192.168.100.102/24" in c.run("node2", "ip", "address").out
 
-    assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "shop", "--yes").code == 0
     assert list(groups(c)) == ["website"] and "shop" not in crm_mon(c)
     addresses = c.run("node2", "ip", "address").out  # the website's own address may be there
     assert "inet 192.168.100.101" not in addresses and "inet 192.168.100.102" not in addresses
@@ -99,7 +99,7 @@ def test_resources_and_constraints_are_edited_and_repeating_changes_nothing(c: C
     change("group", "add", IP, DUMMY, "--name", "mail", "--no-wait")
     change("resource", "add", "mail", "ocf:pacemaker:Dummy", "fake=a b::c=d", "--monitor-interval", "1m", "--no-wait")
     assert query("//nvpair[@name='fake'][@value='a b::c=d']") and query("//group[@id='mail']//op[@interval='60s']")
-    change("resource", "set", "mail-dummy-2", "fake=", "--restarts", "2", "--no-wait")
+    change("resource", "edit", "mail-dummy-2", "fake=", "--restarts", "2", "--no-wait")
     assert query("//nvpair[@name='migration-threshold'][@value='3']") and not query("//nvpair[@name='fake']")
     change("constraint", "add", "mail", "runs-with", "website")
     assert next(group["node"] for group in status(c)["groups"] if group["name"] == "mail") == website_owner(c)
@@ -108,7 +108,7 @@ def test_resources_and_constraints_are_edited_and_repeating_changes_nothing(c: C
     change("constraint", "remove", "mail", "runs-with", "website", "--no-wait")
     change("resource", "remove", "mail-dummy-2", "--no-wait")
     assert not query("//rsc_colocation[@rsc='mail']") and not query("//primitive[@id='mail-dummy-2']")
-    change("group", "delete", "mail")
+    change("group", "remove", "mail")
 
 
 @pytest.mark.slow
@@ -146,7 +146,7 @@ def test_apply_keeps_unrelated_changes_and_rejects_conflicting_ones(c: Cluster) 
     assert c.run("node1", *address).code == 0
     refused = c.apply_request("node1", request, draft["base"])["refusal"]
     assert refused["code"] == "review-changed"
-    assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "shop", "--yes").code == 0
 
 
 @pytest.mark.slow
@@ -167,7 +167,7 @@ def test_dropping_a_resource_restarts_only_what_the_review_lists(c: Cluster) -> 
     assert (
         "two-dummy will be stopped first" in result.out and "restart: it is ordered after a resource" in result.out
     ), result
-    assert c.hbctl("node1", "group", "delete", "two", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "two", "--yes").code == 0
 
 
 def test_clone_is_stopped_before_it_is_deleted(c: Cluster) -> None:
@@ -178,7 +178,7 @@ def test_clone_is_stopped_before_it_is_deleted(c: Cluster) -> None:
         START_TIMEOUT_S,
         0.3,
     )
-    result = c.hbctl("node1", "group", "delete", "many", "--yes")
+    result = c.hbctl("node1", "group", "remove", "many", "--yes")
     assert result.code == 0 and "many will be stopped first" in result.out, result
     assert 'id="one"' not in crm_mon(c)
 
@@ -203,7 +203,7 @@ def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
     assert [(item["kind"], item["node"]) for item in status(c)["location_overrides"]] == [("pin", owner)]
     assert c.hbctl("node1", "group", "unpin", "website", "--yes").code == 0
     assert "an unreachable node cannot be fenced" in c.hbctl("node1", "group", "stop", "power", "--dry-run").out
-    assert "Pacemaker starts no resources" in c.hbctl("node1", "group", "delete", "power", "--dry-run").out
+    assert "Pacemaker starts no resources" in c.hbctl("node1", "group", "remove", "power", "--dry-run").out
 
 
 @pytest.mark.slow
@@ -231,19 +231,19 @@ def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     assert result.code == 0 and "The cluster is in maintenance mode" in result.out, result
     assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
     until(lambda: "later" in groups(c), START_TIMEOUT_S, 0.3)
-    assert c.hbctl("node1", "group", "delete", "later", "--yes").code == 0
+    assert c.hbctl("node1", "group", "remove", "later", "--yes").code == 0
 
 
 def test_unmanaged_group_is_neither_restarted_nor_deleted(c: Cluster) -> None:
     """After a deletion, its resources would keep running, unknown to the cluster."""
-    assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
+    assert c.hbctl("node1", "maintenance", "on", "--group", "website", "--yes", "--wait").code == 0
     website = next(group for group in status(c)["groups"] if group["name"] == "website")
     assert website["reasons"][0]["code"] == "pcmk-group-unmanaged"
     result = c.hbctl("node1", "group", "restart", "website", "--yes", "--wait")
-    assert result.code == 1 and "First run: hbctl group manage website" in result.err, result
-    result = c.hbctl("node1", "group", "delete", "website", "--yes")
+    assert result.code == 1 and "First run: hbctl maintenance off --group website" in result.err, result
+    result = c.hbctl("node1", "group", "remove", "website", "--yes")
     assert result.code == 1 and "these did not: website-ip, website-httpd" in result.err, result
-    assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
+    assert c.hbctl("node1", "maintenance", "off", "--group", "website", "--yes", "--wait").code == 0
     assert list(groups(c)) == ["website"]
 
 
@@ -307,7 +307,7 @@ def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
     before_move = read_state()
     moved = change("node1", "group", "move", "shop", "node3", "--for", "1h")
     before_deletion = read_state()
-    deleted = change("node1", "group", "delete", "shop")
+    deleted = change("node1", "group", "remove", "shop")
     refused = json.loads(c.hbctl("node2", "undo", find_undo_id(added), "--json").out)
     assert refused["error"]["code"] == "pcmk-undo-changed"
     for output, state in ((deleted, before_deletion), (moved, before_move), (added, initial)):

@@ -116,7 +116,7 @@ def test_postgresql_is_managed_through_its_instance(admin: Workstation) -> None:
     assert not read_pid(node2, unit)
 
     node2.run(f"systemctl enable {unit}")
-    run_hbctl(node1, "group delete pg")
+    run_hbctl(node1, "group remove pg")
     until(lambda: not node2.path(f"/etc/systemd/system/{unit}.service.d").exists(), 60)
     node2.shut_down()
     node2.boot()

@@ -143,7 +143,7 @@ def test_gate_follows_the_configuration(servers: list[Container]) -> None:
     assert not list_unit_alarms(node2)
     node1.run("sed -i s,/srv/db,/srv/new, /etc/ha.d/haresources && hbctl config apply /etc/ha.d --yes")
     node1.run("systemctl is-active db && mountpoint /srv/new")
-    node1.run("hbctl group delete main --yes")
+    node1.run("hbctl group remove main --yes")
     until(lambda: not any(map(has_gate, servers)), TIMEOUT_S, 0.5)
     assert all(map(try_start, servers))
 

@@ -138,7 +138,7 @@ def test_stop_ends_the_start_of_stock_databases_and_of_a_oneshot_unit(servers: l
         assert not find_process(), resource
         events = node1.run("hbctl events --json")
         assert "start-failed" not in events and "stop-failed" not in events, resource
-        node1.run("hbctl group delete main --yes")
+        node1.run("hbctl group remove main --yes")
 
 
 @pytest.mark.system

@@ -56,7 +56,7 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
                 prepare = f"ln -s {device} {DISK}; cp /etc/ha.d/index.* /var/www/html"
                 assert cluster.run(node, "sh", "-c", f"{MAKE_APACHE_DIRS}; {prepare}").code == 0
             until(lambda: len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
-            assert cluster.hbctl("node1", "group", "delete", "website", "--yes").code == 0
+            assert cluster.hbctl("node1", "group", "remove", "website", "--yes").code == 0
             yield cluster
         assert disk.double_mounts == [], "the disk was mounted on two nodes"
 

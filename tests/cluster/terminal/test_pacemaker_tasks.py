@@ -193,15 +193,15 @@ def test_06_cluster_enters_and_leaves_maintenance(c: SampleCluster, tmux: Tmux) 
     assert (c.read_last_call("web"), c.read_last_call("db")) == calls
 
 
-def test_07_manage_also_enables_monitors_and_ends_maintenance(c: SampleCluster, tmux: Tmux) -> None:
+def test_07_end_of_maintenance_also_manages_and_enables_monitors(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs resource unmanage --monitor` and `manage --monitor`."""
-    act(tmux, "app", "U")
+    c.run("crm_resource --resource app --meta --set-parameter is-managed --parameter-value false")
     assert c.read_mon("resources//resource[@id='web'][@managed='false']")
     c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
     c.run("crm_resource --resource disk --meta --set-parameter maintenance --parameter-value true")
     c.settle()
-    tmux.shows("U Manage", "The monitor of web is disabled")
-    act(tmux, "app", "U")
+    tmux.shows("M End maintenance", "The monitor of web is disabled")
+    act(tmux, "app", "M")
     assert not c.read_mon("resources//resource[@managed='false']") and not c.read_cib("op[@enabled='false']")
     c.run("crm_resource --resource web --force-stop --force")
     until(lambda: c.read_mon("failures/failure[@op_key='web_monitor_10000']"), START_TIMEOUT_S, 0.5)

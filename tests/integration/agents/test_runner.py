@@ -139,7 +139,7 @@ async def test_timeout_has_unknown_outcome_and_suggests_a_longer_limit(place: Ru
     result = await place.runner.run(1, slow, "stop", SECOND // 5, group="web")
     assert result.outcome is OperationOutcome.UNKNOWN
     assert "killed after 0.2 s" in result.detail
-    assert "`hbctl resource set httpd --group web --stop-timeout DURATION`" in result.detail, (
+    assert "`hbctl resource edit httpd --group web --stop-timeout DURATION`" in result.detail, (
         "database recovery can take minutes"
     )
 

@@ -171,9 +171,9 @@ CASES = {
     "stop": (Action(verb="group-stop", group="app"), "", UNMANAGE),
     "start": (Action(verb="group-start", group="app"), SET_META.format("target-role", "Stopped"),
               "crm_resource -r web --meta -p target-role -v Stopped"),
-    "unmanage": (Action(verb="group-unmanage", group="app"), "", "crm_resource -r web --meta -p is-managed -v true"),
-    "manage": (Action(verb="group-manage", group="app"), SET_META.format("maintenance", "true"),
-               "crm_attribute -n maintenance-mode -v true"),
+    "group-on": (Action(verb="maintenance-on", group="app"), "", SET_META.format("maintenance", "false")),
+    "group-off": (Action(verb="maintenance-off", group="app"), UNMANAGE,
+                  "crm_attribute -n maintenance-mode -v true"),
     "maintenance-on": (Action(verb="maintenance-on"), "", "crm_attribute -n maintenance-mode -D"),
     "maintenance-off": (Action(verb="maintenance-off", node="a"), "crm_attribute -t nodes -N a -n maintenance -v true",
                         "crm_attribute -t status -N a -n maintenance -v true"),
@@ -221,7 +221,7 @@ def test_disabled_monitor_is_a_warning_until_the_group_is_managed(c: SteppedClus
     """ClusterLabs/pcs#604."""
     c.start(APP.replace('id="web-monitor"', 'id="web-monitor" enabled="false"'))
     assert list_problems(c) == {"pcmk-monitor-disabled": "warning"}
-    assert c.execute(Action(verb="group-manage", group="app")).ok and list_problems(c) == {}
+    assert c.execute(Action(verb="maintenance-off", group="app")).ok and list_problems(c) == {}
 
 
 def test_start_overrides_duplicate_and_default_target_roles(c: SteppedCluster) -> None:

@@ -83,7 +83,7 @@ def _dependent_groups(config: ClusterConfig, rng: RandomStream) -> ClusterConfig
 
 
 def _rival_group(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
-    return add_related_group(config, rng, "never_with")
+    return add_related_group(config, rng, "prefers_apart")
 
 
 def _many_groups(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:

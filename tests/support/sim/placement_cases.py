@@ -69,7 +69,7 @@ def _draw_constraints(rng: RandomStream, groups: list[GroupDef]) -> tuple[GroupD
     names = list(by_name)
     for number, name in enumerate(names):
         allowed = [other for other in names[:number] if colocated[name].isdisjoint(colocated[other])]
-        by_name[name] = replace(by_name[name], never_with=tuple(other for other in allowed if rng.chance(0.35)))
+        by_name[name] = replace(by_name[name], prefers_apart=tuple(other for other in allowed if rng.chance(0.35)))
     return tuple(by_name.values())
 
 

@@ -51,6 +51,6 @@ def apply_review(tmux: Tmux, *, by_mouse: bool = False) -> None:
 
 
 def delete_group(tmux: Tmux, group: str) -> None:
-    tmux.open_plan(group, "DC", f"Delete {group}")
+    tmux.open_plan(group, "DC", f"Remove {group}")
     tmux.type_name(group)
     apply_review(tmux)

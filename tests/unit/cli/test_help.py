@@ -86,7 +86,7 @@ def test_root_help_lists_every_visible_command_once() -> None:
 def test_pacemaker_commands_and_options_have_their_own_sections() -> None:
     common, pacemaker = ({name for name, _ in rows} for _, rows in tree.load_path("group").describe().commands)
     assert "move" in common - pacemaker and "ban" in pacemaker - common
-    page = tree.load_path("resource set").describe()
+    page = tree.load_path("resource edit").describe()
     assert "--meta NAME=VALUE" in dict(page.pacemaker_options).keys() - dict(page.options).keys()
 
 
@@ -120,7 +120,8 @@ def test_version_is_a_command_and_an_option(run: Run) -> None:
         ("list groups", "group list"),
         ("add node", "node add"),
         ("start", "cluster start or group start"),
-        ("group remove web", "group delete"),
+        ("group delete web", "group remove"),
+        ("group unmanage web", "maintenance"),
         ("group mvoe", "group move"),
         ("stauts", "status"),
         ("node standby", "standby"),

@@ -56,8 +56,8 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
     "preferences": (THREE_GROUPS, fenced(4, f"{A}: {{prefer: [node4, node3]}}, {B}: {{failback: manual}}"), 4),
     "together": (THREE_GROUPS, fenced(3, f"{A}: {{runs_with: {C}}}, {B}: {{runs_with: {A}, failback: manual}}"), 3),
     "after": (THREE_GROUPS, fenced(3, f"{A}: {{starts_after: [{B}, {C}]}}"), 3),
-    "apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
-    "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{never_with: {A}, failback: manual}}"), 2),
+    "apart": (THREE_GROUPS, fenced(3, f"{A}: {{prefers_apart: {B}}}"), 3),
+    "apart-two-nodes": (SAME_NODE, fenced(2, f"{B}: {{prefers_apart: {A}, failback: manual}}"), 2),
     "disabled": (
         SAME_NODE,
         fenced(2, f"{A}: {{resources: {{named: {{disabled: true}}}}}}, {B}: {{runs_with: {A}}}"),
@@ -75,10 +75,10 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
         2,
     ),
 }
-# hbcored avoids moves of a never_with group that Pacemaker's scores cause (docs/guide/pacemaker.md).
+# hbcored avoids moves of a prefers_apart group that Pacemaker's scores cause (docs/guide/pacemaker.md).
 DISPLACED_CLUSTERS = {
-    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{never_with: [{B}, {C}]}}, {B}: {{never_with: {C}}}"), 3),
-    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{never_with: {B}}}"), 3),
+    "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{prefers_apart: [{B}, {C}]}}, {B}: {{prefers_apart: {C}}}"), 3),
+    "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{prefers_apart: {B}}}"), 3),
 }
 
 
@@ -149,7 +149,7 @@ def iter_hbcored_placements(config: ClusterConfig) -> Iterator[Placement]:
     machines = {machine.name: machine for machine in world.machines}
 
     def settle() -> Placement:
-        world.run(SETTLE_S * max(1 + len(group.never_with) for group in groups))  # each move delays the next
+        world.run(SETTLE_S * max(1 + len(group.prefers_apart) for group in groups))  # each move delays the next
         return {g.name: world.machines[index].name for g in config.groups for index in world.active_nodes(g.name)}
 
     for machine in world.machines:

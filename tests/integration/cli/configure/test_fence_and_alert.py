@@ -60,6 +60,10 @@ def hbctl(place: Path, line: str, stdin: str = "") -> tuple[int, Any]:
     return result.returncode, json.loads(result.stdout or "null")
 
 
+def query_agents(line: str) -> Any:
+    return json.loads(run_module("hbcore.cli.hbctl", ["agent", *line.split(), "--json"]).stdout)
+
+
 def change(place: Path, line: str, stdin: str = "") -> set[str]:
     """Make a change, check that repeating it changes nothing, and return the codes of its findings."""
     code, first = hbctl(place, line, stdin)
@@ -153,7 +157,7 @@ def test_unknown_agent_is_usable_only_once_it_is_declared_to_cut_power(place: Pa
     for line in ("add node2 fence_site ip=a", "test node2 fence_site ip=a", "add node2 fence_site ip=a cuts_power=no"):
         assert hbctl(place, f"fence {line}")[1]["error"]["code"] == "fencing-undeclared"
     assert (place / "hbcore.yaml").read_text() == YAML
-    parameters = hbctl(place, "fence agents fence_site")[1]["parameters"]
+    parameters = query_agents("show fence_site")["parameters"]
     assert [parameter["name"] for parameter in parameters if parameter.get("required")] == ["ip", "cuts_power"]
     change(place, "fence add node2 fence_site ip=a cuts_power=true")
     assert hbctl(place, "fence list")[1]["devices"][0]["params"] == {"ip": "a", "cuts_power": "true"}
@@ -219,10 +223,10 @@ def test_new_device_is_tested_without_saving_it_or_its_password(place: Path, mon
 
 
 def test_agents_are_listed_and_described_without_deprecated_parameters(place: Path) -> None:
-    assert "fence_wti" in [agent["name"] for agent in hbctl(place, "fence agents")[1]]
-    parameters = hbctl(place, "fence agents fence_wti")[1]["parameters"]
+    assert "fence_wti" in query_agents("list --class stonith")
+    parameters = query_agents("show fence_wti")["parameters"]
     assert [(item["name"], item["required"]) for item in parameters] == [("ip", True), ("password", False)]
-    assert hbctl(place, "fence agents ../fence_wti")[1]["error"]["code"] == "fence-agent-invalid"
+    assert query_agents("show fence_/../fence_wti")["error"]["code"] == "fence-agent-invalid"
 
 
 @pytest.mark.system

@@ -1,4 +1,4 @@
-"""Test `hbctl group add|edit|delete`, `hbctl undo` and `hbctl config` as processes, by the files that they leave."""
+"""Test `hbctl group add|edit|remove`, `hbctl undo` and `hbctl config` as processes, by the files that they leave."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
     assert "{stop_timeout: 300, monitor_timeout: 30}" in read_files(place)["hbcore.yaml"], (
         "reordering a resource keeps its settings"
     )
-    hbctl_ok(place, "group", "delete", "192.168.100.110")
+    hbctl_ok(place, "group", "remove", "192.168.100.110")
     assert read_files(place) == before
     history = json.loads(hbctl_ok(place, "config", "history", "--json"))
     assert [version["number"] for version in history] == [5, 4, 3, 2, 1]
@@ -161,7 +161,7 @@ def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: 
 
 def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
     before = read_files(place)
-    assert "hbctl undo 2" in hbctl_ok(place, "group", "delete", "192.168.100.101")
+    assert "hbctl undo 2" in hbctl_ok(place, "group", "remove", "192.168.100.101")
     after = read_files(place)
     assert hbctl(place, "undo", "1").returncode == 1, "no command has made that version"
     hbctl_ok(place, "undo", "2")
@@ -187,7 +187,7 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
         (("add", "192.168.100.100"), "192.168.100.100"),  # already exists
         (("add", "192.168.100.111", "no-such-service"), "script no-such-service not found"),
         (("add", "192.168.100.111", "ocf:heartbeat:mysql::datadri=/x"), "did you mean datadir?"),
-        (("edit", "192.168.100.100", "--drop", "192.168.100.100", "--drop", "httpd"), "hbctl group delete"),
+        (("edit", "192.168.100.100", "--drop", "192.168.100.100", "--drop", "httpd"), "hbctl group remove"),
         (("edit", "192.168.100.100", "--policy", "httpd"), "RESOURCE:KEY=VALUE"),
         (("edit", "192.168.100.100", "--policy", "httpd:stpo=3"), "stop"),
         (("edit", "192", "--note", "x"), "Unknown group 192"),
@@ -215,7 +215,7 @@ def test_symlinked_file_keeps_its_link_and_mode(place: Path) -> None:
     (place / "haresources").rename(target)
     (place / "haresources").symlink_to(target)
     target.chmod(0o640)
-    hbctl_ok(place, "group", "delete", "192.168.100.101")
+    hbctl_ok(place, "group", "remove", "192.168.100.101")
     assert (place / "haresources").is_symlink() and "named" not in target.read_text()
     assert target.stat().st_mode & 0o777 == 0o640 and (place / ".versions").stat().st_mode & 0o777 == 0o700
 
@@ -333,7 +333,7 @@ def test_script_that_ignores_its_arguments_is_added_only_without_a_status(place:
     add = ("group", "add", "192.168.100.110/24/eth0", "bounce")
     assert_refused(place, "script-ignores-arguments", *add)
     hbctl_ok(place, *add, "--policy", "bounce:has_status=false")
-    assert_refused(place, "script-ignores-arguments", "resource", "set", "bounce", "--has-status", "true")
+    assert_refused(place, "script-ignores-arguments", "resource", "edit", "bounce", "--has-status", "true")
 
 
 def test_service_joins_a_second_exclusive_group_only_if_both_declare_it_per_node(place: Path) -> None:
@@ -342,7 +342,7 @@ def test_service_joins_a_second_exclusive_group_only_if_both_declare_it_per_node
     hbctl_ok(place, "group", "add", "192.168.100.110/24/eth0", "db")
     add = ("group", "add", "192.168.100.111/24/eth0", "db", "--policy", "db:per_node=true")
     assert_refused(place, "service-shared", *add)
-    hbctl_ok(place, "resource", "set", "db", "--per-node", "true")
+    hbctl_ok(place, "resource", "edit", "db", "--per-node", "true")
     hbctl_ok(place, *add)
 
 

@@ -71,7 +71,7 @@ def test_group_commands_can_be_repeated(place: Path) -> None:
     assert ([r.name for r in group.resources[1:]], group.runs_with) == (["192.168.100.111", "Filesystem", "named"], ())
     change(place, "group edit db --drop named --set 192.168.100.111 192.168.100.112")
     change(place, "group edit web --starts-after db")
-    change(place, "group delete db")
+    change(place, "group remove db")
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
@@ -79,17 +79,17 @@ def test_group_commands_can_be_repeated(place: Path) -> None:
 def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> None:
     value = "-p 5433 # a::b=c\n'd'"
     change(place, f"resource add web named {shlex.quote(f'options={value}')} password=- --stop-timeout 2m", "x::y=z\n")
-    change(place, "resource set named --group web port=53 --monitor-interval never --on-fail move")
+    change(place, "resource edit named --group web port=53 --monitor-interval never --on-fail move")
     resource = load_group(place, 0).resources[-1]
     assert resource.args == (f"options={value}", "password=****", "port=53")
     assert [path.read_text() for path in place.glob("secrets/[!.]*")] == ["x::y=z\n"]
     policy = resource.policy
     assert (policy.stop_ns, policy.monitor_ns, policy.on_fail) == (120 * SECOND, 0, OnFail.MOVE)
-    change(place, "resource set named --group web options= --on-fail ''")
+    change(place, "resource edit named --group web options= --on-fail ''")
     resource = load_group(place, 0).resources[-1]
     assert (resource.args, resource.policy.on_fail) == (("password=****", "port=53"), OnFail.RESTART)
     assert "y=z" not in json.dumps(hbctl(place, "config history")[1])
-    change(place, "resource set named --group web password=")
+    change(place, "resource edit named --group web password=")
     change(place, "resource remove named --group web")
     assert read_files(place) == (BASE["haresources"], YAML)
 
@@ -97,7 +97,7 @@ def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> Non
 def test_positional_argument_is_set_by_name(place: Path) -> None:
     change(place, "group edit web --unfenced-disk accept")
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
-    change(place, "resource set Filesystem directory=/b options=noatime")
+    change(place, "resource edit Filesystem directory=/b options=noatime")
     assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
 
 
@@ -142,12 +142,12 @@ def test_address_is_changed_only_together_with_its_check(place: Path, check: str
     edit = f"group edit db --set {old} {new}"
     assert hbctl(place, edit)[1]["error"]["code"] == "change-checked-address"
     change(place, f"{edit} --resource-check named {check.format(new)}")
-    change(place, "group delete db")
+    change(place, "group remove db")
 
 
 def test_address_is_not_removed_while_another_group_checks_it(place: Path) -> None:
     change(place, f"group check dns --name web-up --tcp {WEB}:80")
-    assert hbctl(place, "group delete web")[1]["error"]["code"] == "change-checked-address"
+    assert hbctl(place, "group remove web")[1]["error"]["code"] == "change-checked-address"
 
 
 def test_version_can_be_restored_whose_check_tests_a_later_address(place: Path) -> None:
@@ -172,7 +172,7 @@ def test_group_and_its_checks_are_one_change(place: Path) -> None:
     change(place, "group edit db --resource-check named '' --check up ''")
     group = load_group(place, 2)
     assert (group.resources[1].check, group.checks, group.all_fail) == (None, (), AllFail.KEEP)
-    change(place, "group delete db")
+    change(place, "group remove db")
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
@@ -196,9 +196,9 @@ def test_added_address_never_renames_its_group(place: Path) -> None:
 
 def test_group_without_an_address_does_not_pass_for_deleted_under_its_other_name(place: Path) -> None:
     (place / "haresources").write_text(BASE["haresources"] + "node1 named::a\nnode1 named::b\n")
-    assert hbctl(place, "group delete named")[1]["error"]["code"] == "ambiguous-group"
-    change(place, "group delete named::a")
-    assert hbctl(place, "group delete named")[1]["error"]["code"] == "ambiguous-group"
+    assert hbctl(place, "group remove named")[1]["error"]["code"] == "ambiguous-group"
+    change(place, "group remove named::a")
+    assert hbctl(place, "group remove named")[1]["error"]["code"] == "ambiguous-group"
     assert load_group(place, -1).name == "named::b"
 
 
@@ -235,16 +235,16 @@ def test_checks_are_set_changed_and_removed(place: Path) -> None:
 @pytest.mark.system
 def test_constraints_are_added_listed_and_removed(place: Path) -> None:
     change(place, f"constraint add web starts-after {DNS}")
-    findings = hbctl(place, "constraint add web never-with dns --dry-run")[1]["findings"][""]
+    findings = hbctl(place, "constraint add web prefers-apart dns --dry-run")[1]["findings"][""]
     assert "constraint-not-strict" in [finding["code"] for finding in findings]
-    change(place, "constraint add web never-with dns")
-    assert hbctl(place, "constraint add dns never-with web")[1]["changed"] is False
+    change(place, "constraint add web prefers-apart dns")
+    assert hbctl(place, "constraint add dns prefers-apart web")[1]["changed"] is False
     listed = {(item["group"], item["kind"], item["other"]) for item in hbctl(place, "constraint list")[1]}
-    assert listed == {("web", "starts-after", "dns"), ("web", "never-with", "dns")}
-    assert (load_group(place, 0).starts_after, load_group(place, 1).never_with) == ((DNS,), (WEB,))
+    assert listed == {("web", "starts-after", "dns"), ("web", "prefers-apart", "dns")}
+    assert (load_group(place, 0).starts_after, load_group(place, 1).prefers_apart) == ((DNS,), (WEB,))
     assert hbctl(place, "constraint add dns starts-after web")[0] == 1
     assert "`runs-with` of web" in hbctl(place, f"constraint add web runs-with {WEB}")[1]["error"]["text"]
-    change(place, "constraint remove dns never-with web")
+    change(place, "constraint remove dns prefers-apart web")
     change(place, "constraint remove web starts-after dns")
     assert read_files(place)[1] == YAML
 
@@ -254,7 +254,7 @@ def test_dependent_has_one_primary_whose_storage_cannot_be_deleted(place: Path) 
     change(place, "group add 192.168.100.110 Filesystem::nas:/a::/a::nfs --name share")
     change(place, "group edit web --runs-with share --starts-after share")
     assert "constraint-one-primary" in str(hbctl(place, "constraint add web runs-with dns")[1])
-    assert hbctl(place, "group delete share")[1]["error"]["code"] == "group-storage-needed"
+    assert hbctl(place, "group remove share")[1]["error"]["code"] == "group-storage-needed"
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "group-storage-needed"
     store = VersionStore(place)
     files = store.read_files()
@@ -263,7 +263,7 @@ def test_dependent_has_one_primary_whose_storage_cannot_be_deleted(place: Path) 
     assert error is not None and error.code == "group-storage-needed"
     change(place, "resource disable Filesystem")
     change(place, "group edit web --runs-with dns")
-    change(place, "group delete share")
+    change(place, "group remove share")
 
 
 def test_real_server_is_added_to_an_empty_service(place: Path) -> None:
@@ -289,9 +289,9 @@ def test_removing_a_misspelled_name_says_what_exists(place: Path) -> None:
         ("group add 192.168.100.101/24/eth0 named --prefer node1", "group-exists"),
         ("group edit web --note caf\udce9", "draft-invalid"),
         ("resource add web httpd --restarts 1", "resource-exists"),
-        ("resource set httpd --stop-timeout soon", "duration-bad"),
-        ("resource set httpd password=hunter2", "password-in-arguments"),
-        (f"resource set {WEB} nic=eth1", "resource-no-params"),
+        ("resource edit httpd --stop-timeout soon", "duration-bad"),
+        ("resource edit httpd password=hunter2", "password-in-arguments"),
+        (f"resource edit {WEB} nic=eth1", "resource-no-params"),
         ("resource check httpd --interval 5", "check-no-target"),
         ("resource check httpd --http 'a: ['", "review-refused"),
         ("group check web --tcp 80 --link lo", "options-conflict"),
@@ -304,7 +304,7 @@ def test_invalid_request_changes_nothing(place: Path, line: str, code: str) -> N
 
 
 def test_disabled_resource_stays_disabled_when_it_gets_another_agent(place: Path) -> None:
-    change(place, "resource set httpd --stop-timeout 99")
+    change(place, "resource edit httpd --stop-timeout 99")
     change(place, "resource disable httpd")
     assert read_group_definition(AdminContext(config_dir=place), "web").members[1].policy == {"stop_timeout": "99"}
     change(place, "group edit web --set httpd named")

@@ -80,12 +80,24 @@ def test_group_follows_the_promoted_instance(tmp_path: Path, monkeypatch: pytest
     assert c.refuse("constraint add db runs-with db-clone") == "constraint-self-reference"
 
 
+def test_groups_that_prefer_to_be_apart_share_the_last_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    resources = "".join(PRIMITIVE.format(name, "Dummy") for name in "xy")
+    preference = '<rsc_location id="all" rsc-pattern=".*" node="node1" score="100"/>'
+    c = FileCluster(tmp_path, monkeypatch, "", resources, preference)
+    c.change("constraint add y prefers-apart x")
+    assert c.locate("x", "Started") != c.locate("y", "Started")
+    for ban in ("x avoids node2", "x avoids node3", "y avoids node2", "y avoids node3"):
+        c.change(f"constraint add {ban}")
+    assert c.locate("x", "Started") == c.locate("y", "Started") == ["node1"]
+    assert c.change("constraint add y prefers-apart x --score INFINITY").stops == ["y"]
+
+
 def test_resource_that_is_alone_in_a_set_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sets = "".join(f'<resource_set id="s{name}"><resource_ref id="{name}"/></resource_set>' for name in "xyz")
     resources = "".join(PRIMITIVE.format(name, "Dummy") for name in "xyz")
     pattern = '<rsc_location id="all" rsc-pattern=".*" node="node2" score="5"/>'
     c = FileCluster(tmp_path, monkeypatch, "", resources, f'<rsc_order id="o">{sets}</rsc_order>{pattern}')
-    assert c.change("group delete x").stops == ["x"]
+    assert c.change("group remove x").stops == ["x"]
     assert [item.get("id") for item in c.find("rsc_order//resource_ref")] == ["y", "z"]
     c.change("constraint remove --id o")
     c.change("constraint remove --id all")
@@ -128,15 +140,15 @@ def test_new_clones_and_their_operations(tmp_path: Path, monkeypatch: pytest.Mon
     c.change(add)
     assert c.is_unchanged_by(add) and c.find("clone[@id='db']/meta_attributes/nvpair[@name='notify']")
     assert [op.get("interval") for op in c.find("clone[@id='db']//op")] == ["30s", "31s"]
-    c.change("resource set db-stateful --promote-timeout 2m --promoted-monitor-interval 5 --monitor-timeout 45")
+    c.change("resource edit db-stateful --promote-timeout 2m --promoted-monitor-interval 5 --monitor-timeout 45")
     assert [(op.get("name"), op.get("interval"), op.get("timeout")) for op in c.find("clone[@id='db']//op")] == [
         ("monitor", "30s", "45s"),
         ("monitor", "5s", "45s"),
         ("promote", "0s", "120s"),
     ]
-    assert c.refuse("resource set db-stateful --monitor-interval 5000ms") == "pcmk-same-interval"
-    assert c.refuse("resource set pair-dummy --promote-timeout 5") == "pcmk-not-promotable"
-    preview = c.change("resource set db-stateful --meta target-role=Stopped")
+    assert c.refuse("resource edit db-stateful --monitor-interval 5000ms") == "pcmk-same-interval"
+    assert c.refuse("resource edit pair-dummy --promote-timeout 5") == "pcmk-not-promotable"
+    preview = c.change("resource edit db-stateful --meta target-role=Stopped")
     assert {kind for kind, _, _ in list_effects(preview)} == {"stop"} and not c.locate("db-stateful")
     assert c.refuse("group edit db --meta resource-stickiness=high") == "pcmk-attribute-value"
     c.change("group edit db --meta target-role=Started --meta stickiness=1")
@@ -153,7 +165,7 @@ def test_properties_defaults_and_node_attributes(tmp_path: Path, monkeypatch: py
     c.change("config set resource-stickiness --unset --defaults resource")
     assert c.locate("web") == ["node3"]
     c.change("config set timeout 90s --defaults operation")
-    c.change("resource set web --start-timeout 20")  # Pacemaker's default, but no longer that of this cluster
+    c.change("resource edit web --start-timeout 20")  # Pacemaker's default, but no longer that of this cluster
     assert list_effects(c.change("config set stop-all-resources true")) == [("stop", "web", "node3")]
     assert c.list_findings() == ["pcmk-why-stop-all"] and c.is_unchanged_by("config set stop-all-resources true")
     c.change("config set no-quorum-policy ignore")

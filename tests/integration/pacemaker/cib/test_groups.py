@@ -111,7 +111,7 @@ def test_invalid_resource_spec_is_rejected(word: str, code: str) -> None:
 
 @pytest.mark.needs("crm_verify")
 def test_new_group_gets_ids_timeouts_and_constraints(cib: Element, tmp_path: Path) -> None:
-    relations = {"starts-after": ["website"], "never-with": ["website"], "home": ["node2"]}
+    relations = {"starts-after": ["website"], "prefers-apart": ["website"], "home": ["node2"]}
     name = groups.add(
         cib,
         ["192.168.100.102", "httpd"],
@@ -126,7 +126,7 @@ def test_new_group_gets_ids_timeouts_and_constraints(cib: Element, tmp_path: Pat
         "httpd-service: httpd",
         "    timeouts: start 60s",
         "httpd starts after website.",
-        "httpd never runs on the same node as website.",
+        "httpd avoids the node of website if possible.",
         "httpd prefers node2.",
     ]
     assert groups.add(cib, [DUMMY], CibGroupSettings(), recommended_timeouts) == "dummy", (
@@ -213,7 +213,7 @@ def test_complex_constraints_are_neither_listed_nor_modified(cib: Element) -> No
     assert constraint_edit.read_relations(cib, "shop") == {
         "starts-after": [],
         "runs-with": [],
-        "never-with": [],
+        "prefers-apart": [],
         "home": [],
     }
     for kind in constraint_edit.RELATIONS:

@@ -131,7 +131,7 @@ class LivenessChecker:
         stuck = next((machine for machine, node in history.nodes.items() if node.has_failed_stop(group.name)), None)
         if stuck is None or not group.exclusive or not _can_be_fenced(stuck, config):
             return []
-        if any(one.takeover_delay_ns or one.never_with for one in config.groups):
+        if any(one.takeover_delay_ns or one.prefers_apart for one in config.groups):
             return []
         if not all(history.has_synchronized(*pair) for pair in combinations_with_replacement(history.nodes, 2)):
             return []
@@ -273,7 +273,7 @@ def _meets_constraints(machine: SimMachine, group: GroupDef) -> bool:
             return False
         if other.name in group.starts_after and not any(_is_known_to_serve(one, other) for one in machines):
             return False
-        is_rival = other.name in group.never_with or group.name in other.never_with
+        is_rival = other.name in group.prefers_apart or group.name in other.prefers_apart
         if is_rival and other.name in machine.kernel.records:
             return False
     return True

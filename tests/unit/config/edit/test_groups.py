@@ -228,6 +228,6 @@ def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml:
 def test_constraints_follow_a_renamed_group(change: GroupEdit, old: str, new: str) -> None:
     yaml = (
         "schema: 1\ngroups:\n  10.0.0.1: {name: web}\n  10.0.0.2:\n    runs_with: 10.0.0.1  # comment\n"
-        "  10.0.0.3: {starts_after: [10.0.0.2, 10.0.0.1], never_with: web}\n"
+        "  10.0.0.3: {starts_after: [10.0.0.2, 10.0.0.1], prefers_apart: web}\n"
     )
     assert edit(GroupFiles("n 10.0.0.1\nn 10.0.0.2\nn 10.0.0.3\n", yaml), 0, change).yaml == yaml.replace(old, new)

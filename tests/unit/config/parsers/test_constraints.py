@@ -1,4 +1,4 @@
-"""Test the `runs_with`, `never_with` and `starts_after` constraints in hbcore.yaml."""
+"""Test the `runs_with`, `prefers_apart` and `starts_after` constraints in hbcore.yaml."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ def test_constraints_accept_name_or_title_and_apart_binds_the_later_group() -> N
     report = ProblemReport("hbcore.yaml")
     first, second, third = apply_constraints(
         GROUPS,
-        {"10.0.0.1": entries(never_with="10.0.0.3"), "10.0.0.2": entries(runs_with="db", starts_after="10.0.0.3")},
+        {"10.0.0.1": entries(prefers_apart="10.0.0.3"), "10.0.0.2": entries(runs_with="db", starts_after="10.0.0.3")},
         report,
     )
     assert report.finish() == () and first.related_groups == ()
-    assert (second.runs_with, second.starts_after, third.never_with) == (("10.0.0.1",), ("10.0.0.3",), ("10.0.0.1",))
+    assert (second.runs_with, second.starts_after, third.prefers_apart) == (("10.0.0.1",), ("10.0.0.3",), ("10.0.0.1",))
     assert len({group.digest() for group in (second, GROUPS[1])}) == 2, "constraints are part of the group digest"
 
 
@@ -33,14 +33,14 @@ def test_constraints_accept_name_or_title_and_apart_binds_the_later_group() -> N
     [
         ({"10.0.0.1": entries(runs_with="10.0.0.2"), "10.0.0.2": entries(starts_after="db")}, "constraint-cycle"),
         ({"10.0.0.2": entries(runs_with="db") + entries(runs_with="10.0.0.3")}, "constraint-one-primary"),
-        ({"10.0.0.2": entries(runs_with="db", never_with="db")}, "constraint-conflict"),
-        ({"10.0.0.1": entries(runs_with="10.0.0.2", never_with="10.0.0.2")}, "constraint-conflict"),
+        ({"10.0.0.2": entries(runs_with="db", prefers_apart="db")}, "constraint-conflict"),
+        ({"10.0.0.1": entries(runs_with="10.0.0.2", prefers_apart="10.0.0.2")}, "constraint-conflict"),
         (
-            {"10.0.0.3": entries(runs_with="10.0.0.2", never_with="db"), "10.0.0.2": entries(runs_with="db")},
+            {"10.0.0.3": entries(runs_with="10.0.0.2", prefers_apart="db"), "10.0.0.2": entries(runs_with="db")},
             "constraint-conflict",
         ),
         (
-            {"10.0.0.2": entries(runs_with="db"), "10.0.0.3": entries(runs_with="db", never_with="10.0.0.2")},
+            {"10.0.0.2": entries(runs_with="db"), "10.0.0.3": entries(runs_with="db", prefers_apart="10.0.0.2")},
             "constraint-conflict",
         ),
     ],

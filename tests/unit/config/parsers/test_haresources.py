@@ -316,7 +316,7 @@ def test_peer_link_address_is_rejected_as_a_vip() -> None:
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: light\n", 4, "yaml-not-boolean"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive:\n", 4, "yaml-not-boolean"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: [false]\n", 4, "yaml-not-boolean"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    never_with: mail\n", 4, "constraint-unknown-group"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    prefers_apart: mail\n", 4, "constraint-unknown-group"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    starts_after: 10.0.0.1\n", 4, "constraint-self-reference"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    runs_with: {a: b}\n", 4, "constraint-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    failover: later\n", 4, "yaml-choice"),

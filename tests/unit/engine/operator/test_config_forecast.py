@@ -42,7 +42,7 @@ CASES: dict[str, tuple[Callable[[GroupDef, GroupDef], Groups], list[Step]]] = {
         lambda a, b: (prefer_node2(a), replace(b, runs_with=("a",))),
         [("move", "a", "node1", "node2"), ("move", "b", "node1", "node2")],
     ),
-    "never_with": (lambda a, b: (a, replace(b, never_with=("a",))), [("move", "b", "node1", "node2")]),
+    "prefers_apart": (lambda a, b: (a, replace(b, prefers_apart=("a",))), [("move", "b", "node1", "node2")]),
     "new group": (lambda a, b: (a, b, prefer_node2(make_group("c", a.prefer))), [("start", "c", "node2", "")]),
     "new resource": (lambda a, b: (make_group("a", a.prefer, "a", "x"), b), [("start", "x", "node1", "")]),
 }
@@ -74,7 +74,7 @@ def forecast(sim: MajoritySim, proposed: ProposedGroups) -> list[Step]:
         *((case, 3, 1) for case in CASES),
         # A third server matters only if a group has a choice of destinations.
         ("follower", 3, 0),
-        ("never_with", 3, 0),
+        ("prefers_apart", 3, 0),
     ],
 )
 def test_cluster_does_what_the_forecast_says(case: str, nodes: int, witnesses: int) -> None:

@@ -79,7 +79,7 @@ def test_plan_includes_the_moves_of_colocated_groups(nodes: int) -> None:
 
 @SIZES
 def test_plan_moves_no_group_to_the_node_being_vacated(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, never_with=(DB,)))
+    sim = settled_sim(constrained_config(nodes, prefers_apart=(DB,)))
     for verb in (CommandVerb.STANDBY, CommandVerb.IF_OFF):
         moved = {step.subject: step.to for step in plan(sim, 2, Command(verb, "node1")).steps if step.kind == "move"}
         assert moved == {DB: f"node{nodes}"}, verb
@@ -88,7 +88,7 @@ def test_plan_moves_no_group_to_the_node_being_vacated(nodes: int) -> None:
 @pytest.mark.system
 @SIZES
 def test_apart_groups_share_a_node_only_while_no_other_is_available(nodes: int) -> None:
-    sim = settled_sim(constrained_config(nodes, never_with=(DB,)))
+    sim = settled_sim(constrained_config(nodes, prefers_apart=(DB,)))
     assert (sim.owners(DB), sim.owners(WEB)) == (["node1"], ["node2"])
     for number in range(2, nodes + 1):
         sim.node(number).request_shutdown()
@@ -101,7 +101,7 @@ def test_apart_groups_share_a_node_only_while_no_other_is_available(nodes: int) 
 
 
 def test_apart_constraint_also_applies_to_the_referenced_group() -> None:
-    sim = settled_sim(constrained_config(3, never_with=(DB,)))
+    sim = settled_sim(constrained_config(3, prefers_apart=(DB,)))
     sim.node(1).power_off()
     sim.run(2)
     assert (sim.owners(DB), sim.owners(WEB)) == (["node3"], ["node2"]), (
@@ -128,7 +128,7 @@ def test_after_constraint_delays_the_start_but_does_not_propagate_a_stop(nodes: 
 
 
 def test_group_does_not_fail_back_to_a_node_that_its_rival_is_about_to_take() -> None:
-    config = constrained_config(3, never_with=(DB,), prefer=("node1", "node2", "node3"))
+    config = constrained_config(3, prefers_apart=(DB,), prefer=("node1", "node2", "node3"))
     sim = settled_sim(config)
     assert sim.node(1).run_command("standby", "node1") == ""
     sim.run(2)
@@ -154,7 +154,7 @@ def test_preview_omits_a_failback_that_the_owner_has_suspended() -> None:
 def test_targets_stay_valid_in_whatever_order_the_groups_move() -> None:
     """Three mutual rivals on two nodes: one that arrives early must not push the others elsewhere."""
     nodes = ("node1", "node2")
-    groups = [GroupDef(name, nodes, (), never_with=tuple("abc"[:number])) for number, name in enumerate("abc")]
+    groups = [GroupDef(name, nodes, (), prefers_apart=tuple("abc"[:number])) for number, name in enumerate("abc")]
 
     def assign(locations: tuple[str, ...]) -> dict[str, str]:
         return assign_nodes(

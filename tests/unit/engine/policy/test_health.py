@@ -269,13 +269,13 @@ def test_every_node_reports_failing_checks(topology: Topology) -> None:
 
 
 @both_modes
-@pytest.mark.parametrize("kind", ["never_with", "runs_with"])
+@pytest.mark.parametrize("kind", ["prefers_apart", "runs_with"])
 @pytest.mark.system
 def test_constraints_neither_strand_nor_bounce_the_group(topology: Topology, kind: str) -> None:
-    """Health outranks `never_with`, but not `runs_with`."""
+    """Health outranks `prefers_apart`, but not `runs_with`."""
     config = with_constraint(build_cluster(topology[0], groups=2, witnesses=topology[1]), kind)
     config = replace(config, groups=(config.groups[0], replace(config.groups[1], checks=(CHECK,))))
-    sim = MajoritySim(config, lambda sim: fail_only(sim, *((2, 3) if kind == "never_with" else (1,))))
+    sim = MajoritySim(config, lambda sim: fail_only(sim, *((2, 3) if kind == "prefers_apart" else (1,))))
     sim.run(2.5)
     assert (sim.owners("httpd1"), sim.checker.counts["group-started"]) == (["node1"], 2)
 

@@ -32,7 +32,7 @@ def build_sets(*members: str) -> str:
     [
         ("pacemaker-3.6", "a runs-with db", {"with-rsc-role": "Master"}),
         ("pacemaker-3.10", "a runs-with pg", {"with-rsc-role": "Promoted"}),
-        ("pacemaker-4.0", "db never-with a", {"rsc-role": "Promoted"}),
+        ("pacemaker-4.0", "db prefers-apart a", {"rsc-role": "Promoted"}),
         ("pacemaker-4.0", "db runs-with locks", {}),
         ("pacemaker-4.0", "a starts-after db", {"first-action": "promote", "then-action": "start"}),
         ("pacemaker-4.0", "db starts-after a", {}),
