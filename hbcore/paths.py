@@ -23,3 +23,8 @@ def get_runtime_dir() -> Path:
 def get_state_dir() -> Path:
     """Return HBCORE_STATE, or /var/lib/hbcore."""
     return Path(os.environ.get("HBCORE_STATE") or "/var/lib/hbcore")
+
+
+def get_user_state_dir() -> Path:
+    """Return the directory for the state of this account's clients. Raises RuntimeError if it has no home."""
+    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state") / "hbtui"

@@ -160,6 +160,12 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         write_line("as root every test runs: this run has failed", red=True)
 
 
+@pytest.fixture(autouse=True, scope="session")
+def _isolate_user_state(tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Keep the commands of tests from replacing the one that the developer's `hbctl undo` offers."""
+    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
 @pytest.fixture(autouse=True)
 def _forget_secrets() -> None:
     """Keep the secrets that one test has read from being masked in the output of the next."""

@@ -41,8 +41,6 @@ def _list_words(action: Action, display_names: Mapping[str, str]) -> Sequence[st
             return ["cluster", "stop"]
         case "if-off":
             return ["simulate", "node-loss", node, *action.also]
-        case "undo":
-            return [verb, action.undo_id]
         case "acknowledge":
             code, _, subject = action.alarm.partition(" ")
             return ["alert", "ack", display_names.get(subject, subject) or code]

@@ -23,6 +23,7 @@ from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 
@@ -73,7 +74,10 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
         result = plan.apply(lambda message: None) if invocation.json else _apply_with_progress(plan)
         if not result.changed:
             _raise_refusal(result.refusal)
+    undo_hint = offer_undo(invocation, preview.command, result.undo_id)
     _print_outcome(invocation, preview, result)
+    if not invocation.json:
+        print_lines(undo_hint)
     return EXIT_FAILURE if preview.has_errors or result.refusal else EXIT_OK
 
 
@@ -148,7 +152,6 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
         print_lines(message.text for message in result.messages)
         if result.refusal is not None:
             print_notice(f"{invocation.tool}: {result.refusal.text}")
-        print_lines(render.format_undo(result.undo_id))
 
 
 def format_preview(preview: DraftResult) -> Iterator[str]:

@@ -164,11 +164,6 @@ def format_plan(plan: ActionPlan, colorize: Colorizer, display_names: Mapping[st
     return lines
 
 
-def format_undo(undo_id: str) -> list[str]:
-    """Return the line that tells how to undo a command, if it can be undone."""
-    return [format_message("show-undo", id=undo_id)] if undo_id else []
-
-
 def format_effects(
     effects: Sequence[PlannedEffect], colorize: Colorizer, display_names: Mapping[str, str] | None = None
 ) -> list[str]:

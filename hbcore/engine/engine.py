@@ -98,8 +98,7 @@ class Engine:
     Attributes:
         state: Everything on which decisions are based.
         pending_commands: Accepted operator commands and their progress, by ID.
-        generation: Incremented whenever something changes that a command plan may depend on, so that a stale plan can
-            be detected.
+        generation: Incremented when the state of a node or group changes, so that the status is published at once.
     """
 
     def __init__(
@@ -749,7 +748,7 @@ class Engine:
     # -- Generation and next deadline ----------------------------------------------------------------------------------
 
     def _update_generation(self, awake: list[Group], now_ns: int) -> None:
-        """Increment `generation` if anything that a command plan may depend on has changed."""
+        """Increment `generation` if the state of a node or group has changed."""
         state = self.state
         cluster_fingerprint = (
             [(peer.state(now_ns), peer.report.mode) for peer in state.peers.values()],
@@ -757,7 +756,7 @@ class Engine:
             state.overrides.digest(),
             state.config_sync.mismatch,
         )
-        group_fingerprints = {group.name: _plan_fingerprint(state, group, now_ns) for group in awake}
+        group_fingerprints = {group.name: _status_fingerprint(state, group, now_ns) for group in awake}
         if cluster_fingerprint != self._cluster_fingerprint or any(
             self._group_fingerprints.get(name) != fingerprint for name, fingerprint in group_fingerprints.items()
         ):
@@ -830,8 +829,8 @@ def _progress_fingerprint(groups: list[Group]) -> object:
     ]
 
 
-def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
-    """Return a comparable summary of the group state that a command plan may depend on."""
+def _status_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
+    """Return a comparable summary of the group state whose changes clients, alerts and the history follow."""
     return (
         group.phase,
         group.is_owner,

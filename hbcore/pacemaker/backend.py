@@ -24,6 +24,7 @@ from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
+from hbcore.api.plan_digest import refuse_if_different
 from hbcore.api.schema.actions import (
     UNDO_VERB,
     Action,
@@ -244,9 +245,7 @@ class PacemakerBackend:
         for _ in range(MAX_PATCH_ATTEMPTS):
             before = await self._observe()
             planned = await planner.plan_action(action, before)
-            plan = planned.plan
-            if plan.changed and action.generation not in (None, plan.generation):
-                plan = replace(plan, refusal=make_message("state-changed"))
+            plan = refuse_if_different(planned.plan, action)
             if plan.refusal is None and action.verb == planner.WHAT_IF_VERB:
                 plan = replace(plan, refusal=make_message("preview-only"))
             if not plan.changed:

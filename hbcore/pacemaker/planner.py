@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import subprocess
-import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -24,6 +23,7 @@ from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
 from hbcore.api.errors import ControlError, make_message
+from hbcore.api.plan_digest import add_digest
 from hbcore.api.schema.actions import UNDO_VERB, Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
@@ -212,17 +212,12 @@ def _build_restart(action: Action, member: str, group: GroupStatus | None) -> Cr
 async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     """Predict the effects of an action with the current configuration.
 
-    The plan's `generation` is a checksum of its effects and of the status generation, so unrelated configuration
-    changes do not invalidate it.
-
     Raises:
         ControlError: A tool timed out, or the temporary files could not be written.
     """
     planned = await _build_plan(action, now)
-    status = now.status
-    fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
-    plan = replace(planned.plan, generation=zlib.crc32(fingerprint.encode(), status.generation))
-    return replace(planned, plan=replace(plan, command=format_action(action, status.display_names)))
+    plan = replace(planned.plan, command=format_action(action, now.status.display_names))
+    return replace(planned, plan=add_digest(plan))
 
 
 async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
@@ -231,9 +226,7 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
         return CrmCommandPlan(await _plan_node_loss([action.node or "", *action.also], now), CrmCommand())
     command = build_command(action, now)
     level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
-    plan = ActionPlan(
-        action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refusal=None, level=level
-    )
+    plan = ActionPlan(action=action.verb, command="", effects=[], warnings=[], refusal=None, level=level)
     if command is None or action.scope != "all":
         return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand())
     if now.snapshot.get_property(MIGRATION_PROPERTY) == MIGRATION_PASSIVE:
@@ -745,9 +738,7 @@ async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     """Predict where the groups would move, and whether quorum would remain, if these nodes failed or were cut off."""
     status = now.status
     quorum = forecast_quorum(now.snapshot, lost)
-    plan = ActionPlan(
-        action=WHAT_IF_VERB, command="", generation=status.generation, effects=[], refusal=None, level=0, warnings=[]
-    )
+    plan = ActionPlan(action=WHAT_IF_VERB, command="", effects=[], refusal=None, level=0, warnings=[])
     online = [member.name for member in status.nodes if member.contact in ("self", "two-way")]
     if absent := [node for node in lost if node not in online]:
         return replace(plan, refusal=make_message("pcmk-node-unavailable", node=", ".join(absent)))

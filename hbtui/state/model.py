@@ -18,9 +18,13 @@ from msgspec import Struct, field
 from hbcore.api.client.public import (
     ApiClient,
     ControlError,
+    LastCommand,
     Outage,
     apply_and_follow,
     build_apply_params,
+    format_destination,
+    parse_target,
+    save_last_command,
 )
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse
@@ -414,6 +418,7 @@ class AppModel(Struct):
                 result = ApplyResult(refusal=error.message)
             refusal = result.refusal.text if result.refusal else ""
             self.log.record_config_change(time.time(), target, draft.command, refusal, reason, undo_id=result.undo_id)
+            self._save_last_command(target)
             return result
 
         return await asyncio.shield(apply_and_log())  # the change is logged even if its dialog is closed
@@ -439,4 +444,13 @@ class AppModel(Struct):
             raise ControlError("tui-node-still-up", node=self.short_name(action.node or ""))
         outcome = await self.get_client(target).execute_action(msgspec.structs.replace(action, tool=TOOL_NAME))
         self.log.record_action(time.time(), target, action, outcome)
+        self._save_last_command(target)
         return outcome
+
+    def _save_last_command(self, target: str) -> None:
+        """Make the command that was just logged the one that `hbctl undo` offers, if it can be undone."""
+        entry = self.log.entries[-1]
+        source = self.store.sources.get(target)
+        if entry.undo_id and source is not None and source.status is not None:
+            destination = format_destination(parse_target(self.targets[0] if source.discovered else target))
+            save_last_command(LastCommand(entry.command, entry.undo_id, destination, source.status.cluster))

@@ -1,6 +1,6 @@
 """Preview and execute an operator command or a configuration change through one interface.
 
-A request carries the `generation` or `base` of the preview that the user confirmed, so either exactly that preview is
+A request carries the `digest` or `base` of the preview that the user confirmed, so either exactly that preview is
 applied or nothing is.
 """
 
@@ -136,7 +136,7 @@ class Operation:
         self.target = self._select_target()
         try:
             if isinstance(self.command, Action):
-                self.preview = await self.model.plan(self.target, replace(self.command, generation=None))
+                self.preview = await self.model.plan(self.target, self.command)
             else:
                 self.preview = await self.model.draft(self.target, self.command)
         except ControlError:
@@ -148,7 +148,7 @@ class Operation:
         try:
             if isinstance(self.command, Action):
                 assert isinstance(self.preview, ActionPlan)
-                return await self._act(replace(self.command, generation=self.preview.generation, reason=reason))
+                return await self._act(replace(self.command, plan_digest=self.preview.digest, reason=reason))
             assert isinstance(self.preview, DraftResult)
             return await self._apply(self.command, self.preview, reason)
         except ControlError as error:

@@ -23,6 +23,7 @@ from textual.screen import ModalScreen
 from textual.widgets import Button, Input, Label
 
 from hbcore.api.client.public import ControlError
+from hbcore.api.requests.config import build_undo_request
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
@@ -114,6 +115,7 @@ class ConfirmDialog(ModalScreen[bool]):
         Binding("d", "toggle_details", show=False),
         Binding("r", "reason_or_retry", show=False),
         Binding("c", "copy", show=False),
+        Binding("u", "undo", show=False),
         *(Binding(key, f"option({key!r})", show=False) for key in "nof"),
         Binding("left", "app.focus_previous", show=False),
         Binding("right", "app.focus_next", show=False),
@@ -448,6 +450,8 @@ class ConfirmDialog(ModalScreen[bool]):
         if preview is None:
             return [] if self.is_loading else [KeyHint("r", _("Retry"), self.action_reason_or_retry)]
         hints = self.options.list_hints() if self.options is not None and self.sent_at is None else []
+        if self.failure is not None and self.operation.is_undoable:
+            hints.append(KeyHint("u", _("Undo"), self.action_undo))
         if isinstance(preview, DraftResult) and preview.files:
             hints.append(KeyHint("d", _("Diff"), self.action_toggle_details))
         if self.is_confirmable:
@@ -507,6 +511,18 @@ class ConfirmDialog(ModalScreen[bool]):
     def action_copy(self) -> None:
         if self.operation.preview is not None:
             copy_to_clipboard(self.app, self.operation.preview.command)
+
+    def action_undo(self) -> None:
+        """Preview the undo of a failed operation. The failure stays on screen unless that is applied."""
+
+        def close_if_sent(is_sent: bool) -> None:
+            self.is_finished = is_sent
+            self.call_later(self.on_screen_resume)
+
+        entry = self.operation.log_entry
+        if entry is not None and self.failure is not None and self.operation.is_undoable:
+            title = preview_view.format_undo_title(entry.command)
+            self.app.confirm(build_undo_request(entry.undo_id), title, undoes=entry, on_close=close_if_sent)
 
     def action_leave(self) -> None:
         operation = self.operation

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from textual import events
 from textual.command import CommandPalette
 
+from hbcore.api.client.last_command import load_last_command
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
 from hbcore.api.schema.agents import JournalEntry
@@ -85,11 +86,13 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
         await tui.shows("Standby node1", "node1 → node2", "only node", "$ hbctl standby", "y Apply")
         positions = [tui.text.index(text) for text in ("about 1 s", "node1 → node2", "only node", "$ hbctl")]
         assert positions == sorted(positions) and executed(tui) == []
-        generation = tui.cluster.current_status.generation
+        tui.cluster.set_node(NODE2, failures=1)  # this does not change the plan
         await tui.press("r", *"kernel", "enter")
         await tui.confirm()
         ((action, actor),) = tui.cluster.actions
-        assert (action.verb, action.node, action.generation, action.reason) == ("standby", NODE1, generation, "kernel")
+        assert (action.verb, action.node, action.reason) == ("standby", NODE1, "kernel")
+        last = load_last_command()
+        assert action.plan_digest and last is not None and last.undo_id == "a0"
         assert actor.tool == "hbtui" and tui.cluster.current_status.groups[0].node == NODE2
         await tui.shows("u Undo", "s Online")
         assert "? Help" in tui.lines[-1], "the toast must not cover the footer"
@@ -153,14 +156,31 @@ async def test_failure_and_refusal_stay_open_with_their_reasons() -> None:
 
 
 @pytest.mark.system
+async def test_failed_command_is_undone_from_its_dialog(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fail_first(command_id: int, timeout_s: float) -> SettleResult:
+        return SettleResult(done=True, ok=command_id > 1, messages=[])
+
+    async with running_tui(NARROW) as tui:
+        monkeypatch.setattr(tui.cluster, "wait_settled", fail_first)
+        await tui.select(NODE1_ROW)
+        await tui.press("s", "y")
+        await tui.shows("u Undo", "Esc Close")
+        await tui.press("u")
+        await tui.shows("y Apply")
+        await tui.press("y")
+        await tui.until(lambda: tui.app.screen is tui.app.dashboard)
+        assert executed_verbs(tui) == ["standby", "undo"]
+
+
+@pytest.mark.system
 async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
     async with running_tui(WIDE) as tui:
         await tui.select(NODE1_ROW)
         await tui.press("s")
         await tui.wait_for_preview()
-        tui.cluster.set_node(NODE2, failures=1)  # the state changes while the dialog is open
+        tui.cluster.set_group(GROUP, node=NODE2)
         await tui.press("y")
-        await tui.shows("The cluster state changed", "y Apply")
+        await tui.shows("The plan has changed", "y Apply")
         assert executed(tui) == []
         await tui.confirm()
         assert executed_verbs(tui) == ["standby"]
@@ -173,7 +193,7 @@ async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> Non
         await tui.press("X")
         dialog = await tui.wait_for_preview()
         stale = dialog.operation.preview
-        tui.cluster.set_node(NODE2, failures=1)
+        tui.cluster.set_group(GROUP, node=NODE2)
         await tui.press(*GROUP, "enter", "y")
         await tui.until(lambda: dialog.operation.preview not in (None, stale) and not dialog.is_loading)
         assert executed(tui) == [] and not dialog.name_missing

@@ -68,8 +68,8 @@ class Monkey:
         operations = [dialog.operation for dialog in dialogs if dialog.sent_at is not None]
         if action.verb != "acknowledge" and not any(
             isinstance(operation.preview, ActionPlan)
-            and (operation.preview.action, operation.preview.generation) == (action.verb, action.generation)
-            and operation.command == replace(action, generation=None, reason="")
+            and (operation.preview.action, operation.preview.digest) == (action.verb, action.plan_digest)
+            and operation.command == replace(action, plan_digest=None, reason="")
             for operation in operations
         ):
             self.unconfirmed.append(action)

@@ -81,10 +81,10 @@ async def test_undo_is_one_request_and_command_log_lists_each_command() -> None:
         await tui.shows("Undo `takeover")
         await tui.confirm()
         await tui.press("at")
-        await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl undo a0", "done")
-        assert tui.text.index("undo a0") < tui.text.index("takeover"), "the newest first"
+        await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl undo", "done")
+        assert tui.text.index("hbctl undo") < tui.text.index("takeover"), "the newest first"
         await tui.press("y")
-        assert tui.app.clipboard == "hbctl undo a0"
+        assert tui.app.clipboard == "hbctl undo"
         await tui.press("u")
         assert tui.app.screen is tui.app.dashboard, "nothing is left to undo"
         assert executed_verbs(tui) == ["takeover", "undo"]

@@ -8,8 +8,6 @@ so that nothing is committed that a node would reject.
 from __future__ import annotations
 
 import contextlib
-import os
-import pwd
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -27,6 +25,7 @@ from hbcore.admin.change.transition import NodeTransition, Transition
 from hbcore.admin.change.version_sync import version_from_api, version_to_api
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
+from hbcore.api.client.last_command import get_invoking_user
 from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, ValidateConfigResult
@@ -702,15 +701,6 @@ def _select_files(config_dir: Path, files: FileContents, node: str) -> dict[str,
     """Return what a peer receives: the replicated files, and the secrets that it needs."""
     shared_secrets.require_no_leak(files)
     return {**{name: files[name] for name in SHARED_FILES}, **shared_secrets.collect(config_dir, files, node)}
-
-
-def get_invoking_user() -> str:
-    """Return the user who called sudo, or else the user of this process."""
-    sudo_user = os.environ.get("SUDO_USER", "")
-    try:
-        return sudo_user or pwd.getpwuid(os.getuid()).pw_name
-    except KeyError:
-        return str(os.getuid())
 
 
 def _find_exclusive_groups(config: ClusterConfig) -> set[str]:

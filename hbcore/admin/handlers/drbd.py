@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from hbcore.admin import local_daemon, name_matching, split_brain
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, apply_change, plan_change
+from hbcore.api.client.last_command import get_invoking_user
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.drbd import (
     CompareCopies,
@@ -215,8 +216,6 @@ def plan_recovery(request: RecoverSplitBrain, context: AdminContext) -> ChangePl
             return ApplyResult(changed=True, refusal=error.message)
 
     def log(stage: Literal["confirmed", "resolved", "failed"]) -> None:
-        from hbcore.admin.change.changeset import get_invoking_user  # slow to load
-
         user = context.user or get_invoking_user()
         params = RecoveryEventParams(
             stage=stage, group=group.name, discarded=discard, kept=survivor.node, by=user, reason=context.reason

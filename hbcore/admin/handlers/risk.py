@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change.changeset import get_invoking_user
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_finding
 from hbcore.api.analysis.risks import RISK_NAMES, Risk, list_risks
+from hbcore.api.client.last_command import get_invoking_user
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.risk import AcceptRisks, RevokeRiskAcceptance
 from hbcore.api.server.connection import sanitize_reason

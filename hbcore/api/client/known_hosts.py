@@ -8,13 +8,13 @@ from __future__ import annotations
 import base64
 import fnmatch
 import hmac
-import os
 from pathlib import Path
 
 from msgspec import Struct
 
 from hbcore.api.client.ssh_config import SshSettings
 from hbcore.api.client.target import ConnectionTarget
+from hbcore.paths import get_user_state_dir
 
 
 class KnownKey(Struct, frozen=True):
@@ -35,8 +35,7 @@ class KnownHost(Struct, frozen=True):
 
 def hbtui_known_hosts_path() -> Path:
     """Return the file in which the built-in client saves accepted host keys. It never modifies ~/.ssh/known_hosts."""
-    state_dir = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
-    return Path(state_dir) / "hbtui" / "known_hosts"
+    return get_user_state_dir() / "known_hosts"
 
 
 def find_known_host(target: ConnectionTarget, settings: SshSettings) -> KnownHost:

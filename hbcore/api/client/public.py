@@ -54,6 +54,7 @@ from hbcore.api.client.connection import (
     query_node,
 )
 from hbcore.api.client.journal import JournalFollower
+from hbcore.api.client.last_command import LastCommand, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
@@ -95,6 +96,7 @@ __all__ = [
     "HostKeyPrompt",
     "Incident",
     "JournalFollower",
+    "LastCommand",
     "NextAction",
     "NodeView",
     "Notification",
@@ -133,6 +135,7 @@ __all__ = [
     "format_acknowledgment",
     "format_action",
     "format_applying",
+    "format_destination",
     "format_downtime",
     "format_expected_downtime",
     "format_instances",
@@ -163,6 +166,7 @@ __all__ = [
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",
+    "save_last_command",
     "select_related_events",
     "split_parameters",
 ]

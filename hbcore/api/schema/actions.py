@@ -65,7 +65,7 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         action: The `verb` of the action.
         command: The equivalent command line.
-        generation: The `ClusterStatus.generation` on which the plan is based.
+        digest: Identifies the command, effects, warnings and level; see `Action.plan_digest`.
         effects: The expected consequences.
         warnings: Risks that the operator should read before confirming.
         refusal: Why the action would be refused; null if it is allowed.
@@ -78,7 +78,7 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
 
     action: str
     command: str
-    generation: int
+    digest: str = ""
     effects: list[PlannedEffect]
     warnings: list[Message]
     refusal: Message | None
@@ -122,7 +122,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "local" (those that prefer `node`), "foreign" (those that prefer another node) or "failback" (like "foreign"
             for "standby", and like "local" for "takeover").
         reason: The operator's comment, which is recorded with the command.
-        generation: The `generation` of the plan that the user confirmed. If the state has changed since, the action is
+        plan_digest: The `digest` of the plan that the user confirmed. If the plan would now be different, the action is
             refused with the code "state-changed". Null skips this check.
         confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
         ignore_arp: With `confirm_off`: the node is off even if the network answers ARP or NDP for it. This has no
@@ -141,7 +141,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     group: str | None = None
     scope: Scope = "all"
     reason: str = ""
-    generation: int | None = None
+    plan_digest: str | None = None
     confirm_off: bool = False
     ignore_arp: bool = False
     tool: str = ""

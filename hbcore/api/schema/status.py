@@ -638,8 +638,7 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         cluster: The name of the cluster.
         node: The responding node, which took the snapshot.
         coordinator: Pacemaker's Designated Controller (DC). Null if there is none, and always with hbcored.
-        generation: A number that changes with the state on which plans depend; see `Action.generation`. It is not
-            comparable between nodes.
+        generation: A number that changes with the state of the nodes and groups. It is not comparable between nodes.
         protection: The protection level of the cluster, with the gaps of all groups.
         links: The responding node's heartbeat links, with one entry for each link and peer.
         location_overrides: The pins and bans in effect.

@@ -28,6 +28,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.command import DurationType, HbctlCommand, Invocation, action_options, argument, command, option
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
 
 if TYPE_CHECKING:
@@ -250,11 +251,11 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
             if needs_confirmation(plan):
                 if not confirm_plan(plan, request, names):
                     return EXIT_FAILURE
-                request = replace(request, generation=plan.generation)
                 shows_plan = False
+            request = replace(request, plan_digest=plan.digest)
         elif not invocation.yes:
             _refuse_if_dangerous(request)
-        return await _execute(invocation, client, request, names, shows_plan=shows_plan, compat=compat)
+        return await _execute(invocation, client, request, status, shows_plan=shows_plan, compat=compat)
 
     return invocation.call_api(run)
 
@@ -271,7 +272,7 @@ async def _execute(
     invocation: Invocation,
     client: ApiClient,
     request: Action,
-    names: Mapping[str, str],
+    status: ClusterStatus,
     *,
     shows_plan: bool,
     compat: bool,
@@ -281,9 +282,11 @@ async def _execute(
     plan = response.plan
     refusal = plan.refusal or (plan.unchanged if compat else None)
     result = None
+    undo_hint = []
     if refusal is None:
+        undo_hint = offer_undo(invocation, plan.command, plan.undo_id, status.cluster)  # the wait may be interrupted
         if plan.changed and shows_plan:
-            _print_plan(plan, names)
+            _print_plan(plan, status.display_names)
         if invocation.wait:
             timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
             result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
@@ -292,7 +295,7 @@ async def _execute(
     elif refusal is not None:
         print_notice(format_message("show-refused", text=refusal.text))
     else:
-        print_lines([*_format_outcome(plan, result), *render.format_undo(plan.undo_id)])
+        print_lines([*_format_outcome(plan, result), *undo_hint])
     has_failed = result is not None and not (result.done and result.ok)
     return EXIT_FAILURE if refusal is not None or has_failed else EXIT_OK
 

@@ -1,8 +1,7 @@
 """The API backend of the daemon: answer client queries and pass commands to the engine.
 
-An API `Action` becomes an engine `Command`, and the engine's plan becomes an `ActionPlan`. If the engine's state (its
-generation) has changed since a client previewed an action, the action is refused, so that what runs is always what the
-user saw.
+An API `Action` becomes an engine `Command`, and the engine's plan becomes an `ActionPlan`. If the plan has changed
+since a client previewed it, the action is refused, so that what runs is always what the user saw.
 """
 
 from __future__ import annotations
@@ -22,6 +21,7 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
+from hbcore.api.plan_digest import add_digest, refuse_if_different
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -316,9 +316,9 @@ class DaemonBackend:
             if len(self._repetitions) > planner.MAX_PENDING_COMMANDS:
                 del self._repetitions[min(self._repetitions)]
             return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
-        if action.generation is not None and action.generation != self._engine.generation:
-            stale = msgspec.structs.replace(api_plan, refusal=make_message("state-changed"))
-            return ActionResponse(accepted=False, plan=stale)
+        api_plan = refuse_if_different(api_plan, action)
+        if api_plan.refusal is not None:
+            return ActionResponse(accepted=False, plan=api_plan)
         self._last_ticket += 1
         self._step(events.CommandReceived(self._last_ticket, plan, _to_engine_actor(action, actor)))
         return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
@@ -442,7 +442,6 @@ class DaemonBackend:
         return ActionPlan(
             action=action.verb,
             command=format_action(action, self._engine.state.config.display_names),
-            generation=self._engine.generation,
             effects=[],
             warnings=[],
             refusal=None,
@@ -501,12 +500,16 @@ class DaemonBackend:
             refusal = self._describe_refusal(plan.refused, plan.refused_args)
             return replace(self._make_empty_plan(action), refusal=refusal)
         changes = planner.record_changes(self._engine.state, plan, clock.now_ns(), held)
-        return replace(
+        api_plan = replace(
             self._make_empty_plan(action, level=plan.level),
             undo_id=encode_record(UndoRecord(changes)) if changes else "",
             effects=self._to_api_effects(plan.steps, names, is_node_loss=plan.command.verb in NODE_LOSS_VERBS),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
+        if plan.command.verb in (CommandVerb.FENCE, CommandVerb.FORCE_QUORUM, CommandVerb.DRBD_PROMOTE):
+            # An operator who has seen that a node is off knows nothing about a later boot of it.
+            return add_digest(api_plan, [peer.incarnation for peer in self._engine.state.peers.values()])
+        return add_digest(api_plan)
 
 
 def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:

@@ -171,6 +171,7 @@ class LabNode:
         return {
             "PATH": PATH,
             "HOME": "/root",
+            "XDG_STATE_HOME": "/run/state",  # the home directory is that of the host
             "LANG": "C.UTF-8",
             "PYTHONPATH": str(SOURCE_ROOT),
         }

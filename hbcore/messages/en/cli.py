@@ -256,7 +256,12 @@ MESSAGES: dict[str, str] = {
     "removed a node. See `hbctl config history`.",
     "undo-intermediate": "Version {version} only stopped groups for the next version. Undo that one instead; see "
     "`hbctl config history`.",
-    "undo-invalid": "This is not an undo ID of this cluster. Copy the whole ID that the command has printed.",
+    "undo-invalid": "This is not an undo ID of this cluster. Pass the whole `undo_id` from the output of --json.",
+    "undo-last": "Last command: {command} (by {user}, {age} ago)",
+    "undo-nothing": "This account has no command to undo on this machine. For configuration changes, see "
+    "`hbctl config history`.",
+    "undo-elsewhere": "The last command, `{command}`, was sent elsewhere. To undo it, run `{undo}`.",
+    "undo-other-cluster": "The last command, `{command}`, is not in the history of this cluster.",
     "undo-changed": "The command cannot be undone, because {subject} has changed since.",
     "undo-already": "everything is as it was before the command",
     "undo-incomplete": "{subject} is not yet as it was before the command",
@@ -332,7 +337,7 @@ MESSAGES: dict[str, str] = {
     "show-plan": "{command}",
     "show-nothing": "no changes",
     "show-warning": "  ! {text}",
-    "show-undo": "undo: hbctl undo {id}",
+    "show-undo": "undo: {command}",
     "show-outage": "down {time}",
     "show-outage-unknown": "downtime not measured yet",
     "watch-connected": "connected to {node} of cluster {cluster}",

@@ -65,8 +65,11 @@ MESSAGES: dict[str, str] = {
     # Maintenance
     "help-undo": "Undo a command or a configuration change. This restores the configuration, placement and overrides "
     "that it changed, and is refused if they have changed since.",
-    "example-undo": "hbctl undo 7",
-    "help-undo-id": "the ID that the command has printed; for a configuration change with hbcored, its version",
+    "example-undo": "hbctl undo\nhbctl undo 7",
+    "help-undo-id": "a configuration version, or the `undo_id` from --json (default: the last command from this "
+    "account and machine, after a confirmation)",
+    "usage-undo-id": "without an ID, undo always asks, so it needs a terminal and takes neither --yes nor --json. "
+    "In a script, pass the `undo_id` from the command's --json output",
     "usage-undo-files": "--config and --local apply only to the undo of a configuration change",
     "help-maintenance": "Pause or resume the management of services. In maintenance, services keep running, but the "
     "cluster does not start, stop, recover or move them, so you can upgrade them in place. Without --group or --node, "

@@ -51,7 +51,7 @@ MESSAGES: dict[str, str] = {
     "tui-change-done": "Configuration applied ({elapsed}).",
     "tui-plan-loading": "Requesting the plan from {node} ...",
     "tui-plan-refused": "Refused: {reason}",
-    "tui-plan-changed": "The cluster state changed. Review the updated plan, then press y.",
+    "tui-plan-changed": "The plan has changed. Review it, then press y.",
     "tui-plan-nothing": "Nothing would change.",
     "tui-plan-failed": "Request failed: {reason}",
     "tui-plan-type": "Type {name} to confirm.",

@@ -55,7 +55,7 @@ def _delete_group(c: Cluster, group: str) -> None:
 @pytest.mark.slow
 def test_undo_restores_placement_and_overrides_through_the_other_node(c: Cluster) -> None:
     def change(*words: str) -> str:
-        result = c.hbctl("node1", *words, "--yes")
+        result = c.hbctl("node1", *words, "--yes", "--json")
         assert result.code == 0, result
         return find_undo_id(result.out)
 
@@ -101,7 +101,7 @@ def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
 def test_undo_of_a_rename_does_not_revert_a_later_move(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "add", SECOND, "--name", "mail", "--prefer", HOST["node1"]).code == 0
     renamed = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD, "--yes")
-    moved = c.hbctl("node2", "group", "move", "mail", "node2", "--yes")
+    moved = c.hbctl("node2", "group", "move", "mail", "node2", "--json")
     assert '"undo-changed"' in c.hbctl("node1", "undo", find_undo_id(renamed.out), "--yes", "--json").out
     for change in (moved, renamed):
         result = c.hbctl("node1", "undo", find_undo_id(change.out), "--yes")

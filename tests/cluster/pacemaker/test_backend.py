@@ -181,27 +181,29 @@ def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
 
 
 EXECUTE_STALE_PLAN = """
-import asyncio, sys
+import asyncio, sys, sys
 from hbcore.api.client.public import StatusUpdate, connect
 from hbcore.api.schema.actions import Action
 async def main():
     async with connect() as client, asyncio.timeout(60):
-        plan = await client.plan_action(Action(verb="standby", node="node2"))
-        other = await asyncio.create_subprocess_exec(*"crm_standby -N node3 -v on".split())
+        plan = await client.plan_action(Action(verb="group-stop", group="website"))
+        other = await asyncio.create_subprocess_exec("crm_standby", "-N", sys.argv[1], "-v", "on")
         await other.wait()
         async for note in client.subscribe():
-            if isinstance(note, StatusUpdate) and any(n.state == "standby" for n in note.status.nodes):
+            groups = note.status.groups if isinstance(note, StatusUpdate) else []
+            if any(g.name == "website" and g.state == "started" and g.node != sys.argv[1] for g in groups):
                 break
-        late = await client.execute_action(Action(verb="standby", node="node2", generation=plan.generation))
+        late = await client.execute_action(Action(verb="group-stop", group="website", plan_digest=plan.digest))
         print(late.accepted, late.plan.refusal.code)
 asyncio.run(main())
 """
 
 
 def test_external_change_is_detected_and_invalidates_an_older_plan(c: Cluster) -> None:
-    result = c.run("node1", sys.executable, "-c", EXECUTE_STALE_PLAN, timeout=90)
+    owner = website(c)["node"]
+    result = c.run("node1", sys.executable, "-c", EXECUTE_STALE_PLAN, owner, timeout=90)
     assert result.out.split() == ["False", "state-changed"], result
-    assert c.run("node1", *["crm_standby", "-N", "node3", "-D"]).code == 0
+    assert c.run("node1", "crm_standby", "-N", owner, "-D").code == 0
     until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.3)
 
 
@@ -231,7 +233,7 @@ async def main():
             begun = time.monotonic()
             plan = await client.plan_action(Action(verb=verb, node="node3"))
             plan_s = time.monotonic() - begun
-            outcome = await client.execute_action(Action(verb=verb, node="node3", generation=plan.generation))
+            outcome = await client.execute_action(Action(verb=verb, node="node3", plan_digest=plan.digest))
             done, refused = done + outcome.accepted, refused + (not outcome.accepted)
             assert int((await tool("--query", "--quiet")) or 0) >= before, "a change of the other one is gone"
         over = True

@@ -294,7 +294,7 @@ def test_dry_run_warns_of_an_address_that_another_host_uses(c: Cluster) -> None:
 @pytest.mark.slow
 def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
     def change(node: str, *args: str) -> str:
-        result = c.hbctl(node, *args, "--yes")
+        result = c.hbctl(node, *args, "--yes", "--json")
         assert result.code == 0, result
         return result.out
 

@@ -23,6 +23,7 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.server.server import ApiServer
+from hbcore.paths import get_user_state_dir
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
 from tests.support.api.memory_backend import FakeBackend, sample_status
 from tests.support.forking import run_module
@@ -101,7 +102,7 @@ def test_command_line_maps_to_its_action(served: ServerThread, words: list[str],
     assert result.returncode == 0, result.stderr
     (action,) = served.cluster.actions
     assert {key: getattr(action, key) for key in want} == want
-    assert action.generation is None, "without a prompt, no generation is required"
+    assert action.plan_digest is None, "without a prompt, no plan was confirmed"
     assert (served.cluster.actors[0].reason, served.cluster.actors[0].tool) == ("kernel update", "hbctl")
 
 
@@ -487,7 +488,7 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
     assert "down about" in output and output.index("down about") < output.index(until)
     assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), output
     if happens:
-        assert served.cluster.actions[0].generation == 7, "the command must be tied to the displayed plan"
+        assert served.cluster.actions[0].plan_digest, "the command must be tied to the displayed plan"
     else:
         assert "No changes were made" in output
 
@@ -520,3 +521,31 @@ def test_report_is_printed_written_to_a_file_or_given_as_json(served: ServerThre
     assert served.hbctl("report", "--output", str(path)).stdout == ""
     assert "All services are running" in path.read_text() and path.stat().st_mode & 0o777 == 0o600
     assert served.hbctl("report", "--since", "yesterdey").returncode == 2
+
+
+def test_plain_undo_shows_the_last_command_and_always_asks(
+    served: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SUDO_USER", "alice")
+    assert served.hbctl("standby", "node2").stdout.endswith("hbctl undo\n")
+    monkeypatch.setenv("SUDO_USER", "bob")
+    assert served.hbctl("undo").returncode == 2
+    assert _run_in_terminal(served, ["undo", "--yes"], "y", "[y/N]")[0] == 2
+    code, output = _run_in_terminal(served, ["undo"], "y", "[y/N]")
+    assert code == 0 and "aXYZ" not in output
+    assert output.index("hbctl standby") < output.index("alice") < output.index("[y/N]")
+    assert [action.undo_id for action in served.cluster.actions] == ["", "aXYZ"]
+
+
+def test_plain_undo_refuses_another_cluster_and_an_untrusted_file(served: ServerThread) -> None:
+    def find_error(*options: str) -> object:
+        return json.loads(served.hbctl("undo", "--dry-run", "--json", *options).stdout)["error"]["code"]
+
+    served.hbctl("standby", "node2")
+    assert find_error("--socket", "/run/other.sock") == "undo-elsewhere"
+    served.cluster.current_status = replace(served.cluster.current_status, cluster="other")
+    assert find_error() == "undo-other-cluster"
+    (path,) = get_user_state_dir().glob("last-command-*")
+    assert path.stat().st_mode & 0o777 == 0o600
+    path.chmod(0o660)
+    assert find_error() == "undo-nothing"

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.plan_digest import add_digest, refuse_if_different
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -178,16 +179,13 @@ class FakeBackend:
 
     async def plan_action(self, action: Action) -> ActionPlan:
         refusal = Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
-        if action.generation not in (None, self.current_status.generation):
-            refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
             refusal = Message(code="fence-no-device", text="no fence device: fence confirm")
         owner = self.current_status.groups[0].node
         move = PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
-        return ActionPlan(
+        plan = ActionPlan(
             action=action.verb,
             command=format_action(action, {}),
-            generation=self.current_status.generation,
             effects=[] if action.verb == "group-start" else [move],
             warnings=[Message(code="w", text="node2 is then alone")],
             refusal=refusal,
@@ -195,6 +193,7 @@ class FakeBackend:
             unchanged=self.unchanged,
             undo_id="aXYZ" if action.verb == "standby" else "",
         )
+        return refuse_if_different(add_digest(plan), action)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)

@@ -6,6 +6,7 @@ from a node's own status.
 
 from __future__ import annotations
 
+import json
 import shlex
 import sys
 import time
@@ -203,7 +204,10 @@ def write_file(path: Path, text: str, mode: int = 0o600) -> None:
 
 
 def find_undo_id(output: str) -> str:
-    """Return the ID in the `hbctl undo` command that ends the output of hbctl."""
+    """Return the undo ID in the JSON output of hbctl, or the version number that ends its text output."""
+    if output.startswith("{"):
+        result = json.loads(output)
+        return str(result.get("plan", result)["undo_id"])
     *_, command, undo_id = output.split()
     assert command == "undo", output
     return undo_id

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.plan_digest import add_digest, refuse_if_different
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -229,20 +230,18 @@ class FakeCluster:
 
     async def plan_action(self, action: Action) -> ActionPlan:
         refusal = None
-        if action.generation not in (None, self.current_status.generation):
-            refusal = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.node is not None and action.node not in [node.name for node in self.current_status.nodes]:
             refusal = Message(code="no-such-node", text=f"There is no node {action.node}.")
-        return ActionPlan(
+        plan = ActionPlan(
             action=action.verb,
             command=format_action(action, {}),
-            generation=self.current_status.generation,
             effects=self.plan_effects(action),
             warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
             refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
             undo_id=f"a{len(self.actions)}" if action.verb in UNDOABLE_VERBS else "",
         )
+        return refuse_if_different(add_digest(plan), action)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)

@@ -281,7 +281,7 @@ class Tmux:
     def confirm(self, seconds: float = TIMEOUT_S, *, by_mouse: bool = False) -> float:
         """Apply the displayed preview, wait until it has succeeded and its dialog has closed, and return when it began.
 
-        If the cluster's state changed in the meantime, the new preview is confirmed, and the name typed if needed.
+        If the plan changed in the meantime, the new preview is confirmed, and the name typed if needed.
         """
         self.shows(APPLY_BUTTON)
         pressed_at = time.monotonic()

@@ -218,7 +218,6 @@ def test_plan_shows_message_below_its_effect() -> None:
     ]
     plan = ActionPlan(
         action="standby",
-        generation=1,
         effects=effects,
         warnings=[],
         refusal=None,

@@ -154,7 +154,7 @@ def test_address_is_announced_once_after_carrier_up_or_mac_change() -> None:
     assert not any(isinstance(e, AnnounceAddress) for e in node.step(Tick()))
 
 
-def test_generation_increments_when_an_input_of_the_planner_changes() -> None:
+def test_generation_increments_when_the_status_changes() -> None:
     node = owner_node()
     generations = [node.engine.generation]
     for mode in (NodeMode.ONLINE, NodeMode.ONLINE, NodeMode.STANDBY, NodeMode.STANDBY, NodeMode.ONLINE):

@@ -164,6 +164,7 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
     assert "hbctl undo 2" in hbctl_ok(place, "group", "remove", "192.168.100.101")
     after = read_files(place)
     assert hbctl(place, "undo", "1").returncode == 1, "no command has made that version"
+    assert "192.168.100.101" in hbctl(place, "undo", "--dry-run").stdout
     hbctl_ok(place, "undo", "2")
     assert read_files(place) == before
     assert hbctl(place, "undo", "2").returncode == 1

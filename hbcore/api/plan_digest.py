@@ -1,0 +1,35 @@
+"""The rule by which both backends decide whether a plan is still the one that the user has confirmed."""
+
+from __future__ import annotations
+
+import hashlib
+
+from msgspec.structs import replace
+
+from hbcore.api.errors import make_message
+from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+
+
+def add_digest(plan: ActionPlan, premise: object = None) -> ActionPlan:
+    """Return the plan with its `digest`. `premise` is a value that it does not show, but that must not change."""
+    effects = [_describe_effect(effect) for effect in plan.effects]
+    warnings = [warning.text for warning in plan.warnings]
+    content = repr((plan.command, plan.level, sorted(effects), sorted(warnings), premise))
+    return replace(plan, digest=hashlib.blake2b(content.encode(), digest_size=8).hexdigest())
+
+
+def refuse_if_different(plan: ActionPlan, action: Action) -> ActionPlan:
+    """Return the plan, with a refusal if it changes something and the user has confirmed another one."""
+    if plan.changed and action.plan_digest not in (None, plan.digest):
+        return replace(plan, refusal=make_message("state-changed"))
+    return plan
+
+
+def _describe_effect(effect: PlannedEffect) -> str:
+    """Return what an effect does, without its estimated downtime."""
+    explanation = ""
+    if effect.message is not None:
+        # These quote the output of the latest failure, or the time that is left of a pin.
+        is_volatile = effect.kind in ("blocked", "override")
+        explanation = effect.message.code if is_volatile else effect.message.text
+    return repr((effect.kind, effect.subject, effect.group, effect.node, effect.to, explanation))
