@@ -13,7 +13,7 @@ prints. The other subpackages do the work:
 - `keepalived` translates keepalived.conf into a configuration.
 - `export` translates a configuration for Pacemaker.
 - `migration` hands a running cluster to Pacemaker.
-- `report` builds a timeline of past faults.
+- `report` collects the recorded events of all nodes.
 - `metrics` exports the status to Prometheus.
 
 The top-level modules are shared helpers. `local_daemon` talks to the local hbcored, and `channel` carries requests to

@@ -733,9 +733,12 @@ class Engine:
             if peer_state is PeerState.ONE_WAY and not peer.is_persistently_one_way(now_ns):
                 continue
             code, severity = PEER_LOG_CODES[peer_state]
+            args = [("node", name)]
             if peer_state is PeerState.LOST and not peer.heard_ns:
                 code = "peer-not-seen"
-            self.state.log.append(LogEvent(code, (("node", name),), severity, "node", name))
+            elif peer_state is PeerState.LOST:  # the outages of its groups began with its last heartbeat
+                args.append(("seconds", f"{(now_ns - peer.heard_ns) / SECOND:.3f}"))
+            self.state.log.append(LogEvent(code, tuple(args), severity, "node", name))
             self._logged_peer_states[name] = peer_state
 
     def _flush_log(self, out: list[Effect]) -> None:

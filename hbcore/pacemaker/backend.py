@@ -493,7 +493,8 @@ class PacemakerBackend:
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
         self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}
         self._status = replace(status, alarms=alarms)
-        recorded = {(event.at, event.id, event.node): event for event in extract_events(state, self._operations)}
+        events = extract_events(state, self._operations, status.groups)
+        recorded = {(event.at, event.id, event.node): event for event in events}
         for key in sorted(recorded.keys() - self._event_keys):
             self._event_log.add_peer_event(recorded[key])
         self._event_keys = set(recorded)

@@ -8,8 +8,10 @@ from collections.abc import Iterator, Sequence
 from typing import Literal
 from xml.etree.ElementTree import Element
 
+from hbcore.api.analysis.outages import is_movable
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.schema.events import ClusterEvent
+from hbcore.api.schema.status import GroupStatus
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -18,9 +20,17 @@ from hbcore.pacemaker.snapshot import PacemakerSnapshot
 CONFIG_EVENT_ID_BASE = -(2**31)
 
 
-def extract_events(state: PacemakerSnapshot, operations: Sequence[history.OperationRecord]) -> Iterator[ClusterEvent]:
-    """Yield all events that the cluster currently has on record. Their IDs are the same on every node."""
-    yield from (_operation_to_event(record) for record in operations if record.outcome != "running")
+def extract_events(
+    state: PacemakerSnapshot, operations: Sequence[history.OperationRecord], groups: Sequence[GroupStatus]
+) -> Iterator[ClusterEvent]:
+    """Yield all events that the cluster currently has on record. Their IDs are the same on every node.
+
+    An operation's event records its group and that group's last resource, so that later edits alter no outage.
+    """
+    parents = {item.name: group for group in filter(is_movable, groups) for item in group.resources}
+    for operation in operations:
+        if operation.outcome != "running":
+            yield _operation_to_event(operation, parents.get(operation.resource))
     for record in history.parse_fence_history(state.mon):
         if record.at:
             yield ClusterEvent(
@@ -46,7 +56,8 @@ def _describe_fencing(record: history.FenceRecord) -> str:
     return coded("pcmk-fenced", reason=reason, **args)
 
 
-def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
+def _operation_to_event(operation: history.OperationRecord, group: GroupStatus | None) -> ClusterEvent:
+    enabled = [item.name for item in group.resources if not item.disabled] if group is not None else []
     failed = operation.outcome == "failed"
     code = "pcmk-failed" if failed else "pcmk-done"
     kind: Literal["start", "stop"] = "stop" if operation.task == "stop" else "start"
@@ -63,6 +74,8 @@ def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
             node=operation.node,
             reason=operation.reason,
             seconds=round(operation.duration_ms / 1000),
+            group=group.name if group is not None and operation.resource in enabled else None,
+            last=enabled[-1] if enabled else None,
         ),
         kind="failure" if failed else kind,
         severity="error" if failed else "info",

@@ -26,7 +26,8 @@ async def test_all_groups_stay_visible_while_they_wait_and_fail_over() -> None:
 
         await tui.shows("obstacle 0", "6 more groups")
         assert has_all_rows(), tui.text
-        events = [ClusterEvent(id=1, at=lost.at - 3.0, node="node2", code="peer-lost", text="lost", subject="node1")]
+        text = coded("peer-lost", node="node1", seconds=0.5)
+        events = [ClusterEvent(id=1, at=lost.at - 3.0, node="node2", code="peer-lost", text=text, subject="node1")]
         for group in lost.groups:
             for code, at in (("taken-over", lost.at - 2.0), ("group-started", lost.at - 0.2)):
                 text = coded(code, group=group.title, node="node2", peer="node1")

@@ -250,7 +250,8 @@ async def _build_change(edit: CibEdit) -> CibChange:
     group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
     effects = [*planner.actions_to_effects(actions, group_by_resource)]
     effects += [item for item in planner.actions_to_effects(interrupted, group_by_resource) if item not in effects]
-    effects = add_measured_downtime(effects, extract_events(state, now.operations), status, is_node_loss=False)
+    events = extract_events(state, now.operations, status.groups)
+    effects = add_measured_downtime(effects, events, status, is_node_loss=False)
 
     digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
     redacted = mask_cib_secrets(diffs, before, after)

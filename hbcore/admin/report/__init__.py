@@ -1,5 +1,5 @@
-"""`hbctl report`: collect the history of all nodes and build a timeline of faults.
+"""Collect the material for `hbctl report`.
 
-`collect` fetches each node's status snapshots and events and corrects their clock offsets. `timeline` replays them
-through the incidents and outages of `hbcore.api.analysis`.
+`collect` fetches each node's recorded events and corrects their clock offsets. `masking` removes the secrets from
+Pacemaker's files.
 """

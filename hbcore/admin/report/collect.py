@@ -6,18 +6,18 @@ An event that several nodes recorded appears once, and times are converted to th
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
+from itertools import chain
 
 from msgspec import Struct, field
-from msgspec.structs import replace
 
-from hbcore.admin.report.timeline import NodeHistory
 from hbcore.api.analysis.clocks import align_clocks
-from hbcore.api.client.public import ApiClient, ControlError, replay_records
+from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.status import ClusterStatus
 
 MAX_RECENT_EVENTS = 1000  # from memory: the last ones may not be on disk yet, or the disk may be full
+MAX_EARLIER_SEGMENTS = 8  # that are searched for the beginning of an outage
 CLOCK_TOLERANCE_S = 2.0  # smaller offsets are ignored
 
 
@@ -25,13 +25,13 @@ class ClusterHistory(Struct, frozen=True):
     """The merged history of a cluster.
 
     Attributes:
-        node_histories: The history of each node that answered.
+        nodes: The nodes that answered.
         events: The events of all nodes, in chronological order.
         errors: Why a node's history is missing, by node.
         clock_offsets_s: How far each node's clock is ahead of the queried node's, if it exceeds CLOCK_TOLERANCE_S.
     """
 
-    node_histories: list[NodeHistory]
+    nodes: list[str]
     events: list[ClusterEvent]
     errors: Mapping[str, str]
     clock_offsets_s: Mapping[str, float] = field(default_factory=dict)
@@ -59,43 +59,23 @@ async def collect_history(client: ApiClient, status: ClusterStatus, since: float
             errors[node.name] = error.text
     offsets_s = {node: skew_s for node, skew_s in offsets_s.items() if abs(skew_s) > CLOCK_TOLERANCE_S}
     recent = await client.get_events(limit=MAX_RECENT_EVENTS)
-    return merge_histories(status.node, records, recent, errors, offsets_s)
+    stored = (record.event for record in chain.from_iterable(records.values()) if record.event is not None)
+    events = {(event.node, event.id, event.at): event for event in (*recent, *stored)}
+    aligned = align_clocks(events.values(), status.node, offsets_s)
+    return ClusterHistory(list(records), sorted(aligned, key=lambda event: event.at), errors, offsets_s)
 
 
 async def _fetch_records(client: ApiClient, node: str, since: float, until: float) -> list[HistoryRecord]:
-    records: list[HistoryRecord] = []
-    cursor: float | None = since
-    while cursor is not None and cursor <= until:
-        page = await client.get_history(cursor, node)
-        records += page.records
-        cursor = page.next_start
+    """Return the records of a period in any order, with the beginning of any outage that reaches into it."""
+    first = last = await client.get_history(since, node)
+    records = list(first.records)
+    while last.next_start is not None and last.next_start <= until:
+        last = await client.get_history(last.next_start, node)
+        records += last.records
+    for _ in range(MAX_EARLIER_SEGMENTS):
+        status = first.records[0].snapshot if first.records else None
+        if first.previous_start is None or (status and all(group.state == "started" for group in status.groups)):
+            break
+        first = await client.get_history(first.previous_start, node)
+        records += first.records
     return records
-
-
-def merge_histories(
-    reference: str,
-    records: Mapping[str, list[HistoryRecord]],
-    recent: Sequence[ClusterEvent],
-    errors: Mapping[str, str],
-    clock_offsets_s: Mapping[str, float],
-) -> ClusterHistory:
-    """Merge the records of each node and the `recent` events, with times by the clock of the node `reference`."""
-    histories = []
-    events = {(event.node, event.id, event.at): event for event in recent}
-    for node, node_records in records.items():
-        offset_s = clock_offsets_s.get(node, 0.0)
-        history = NodeHistory(node, [])
-        for record, status in replay_records(node_records):
-            if (event := record.event) is not None:
-                events[event.node, event.id, event.at] = event
-            elif status is not None:
-                history.snapshots.append(
-                    (record.at - offset_s, _shift_alarm_times(status, offset_s) if offset_s else status)
-                )
-        histories.append(history)
-    aligned = align_clocks(events.values(), reference, clock_offsets_s)
-    return ClusterHistory(histories, sorted(aligned, key=lambda event: event.at), errors, clock_offsets_s)
-
-
-def _shift_alarm_times(status: ClusterStatus, offset_s: float) -> ClusterStatus:
-    return replace(status, alarms=[replace(alarm, since=alarm.since - offset_s) for alarm in status.alarms])

@@ -1,6 +1,6 @@
 """Group a cluster's problems by cause into incidents, each with a title, an impact, details and a next action.
 
-`list_incidents` is the only such grouping. The TUI, hbctl, alerts and reports use it, with both backends. Every problem
+`list_incidents` is the only such grouping. The TUI, hbctl and alerts use it, with both backends. Every problem
 of the health verdict belongs to exactly one incident. `hbcore.api.analysis.alarms` says which.
 
 An incident states only what the nodes have observed. For example, they cannot tell a power loss from a cut cable, so
@@ -9,9 +9,11 @@ both are "lost contact". The functions are pure.
 
 from __future__ import annotations
 
+import math
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import chain
 
 from msgspec import Struct, field, to_builtins
 from msgspec.structs import replace
@@ -47,7 +49,8 @@ from hbcore.messages.text_width import display_width
 
 MAX_TITLE_CELLS = 68  # leaves room for a prefix such as "CRITICAL: " in 80 columns
 NAME_LIMITS = (40, 20, 14, 10, 7)  # characters; names are cut further until the title fits
-REPAIRED_RETENTION_S = 600.0  # a node that was fenced, or lost its groups, is reported for this long after its return
+MAX_LISTED_NAMES = 10  # outside of titles
+REPAIRED_RETENTION_S = 600.0  # a node that was fenced, or away in an outage, is reported this long after its return
 SAME_FAULT_S = 5.0  # the nodes notice one fault within this time of each other
 FAILURES_COUNTED = "failures-counted"
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
@@ -95,7 +98,8 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
         state: The worst health state of its problems. "ok" if the cluster has repaired the fault.
         since: Unix time at which it began; null if unknown.
         cause: What has happened, in a few words.
-        title: `cause` and, if that fits in MAX_TITLE_CELLS, its effect on the groups. Long names are shortened.
+        title: `cause` and, if that fits in MAX_TITLE_CELLS, its effect on the groups. Long names are shortened. Once a
+            lost node is back, the downtime takes precedence.
         impact: What it means for the services.
         further_impact: The part of `impact` that `title` does not state; null if there is none.
         details: Its health problems, the most telling first, followed by the events that belong to it.
@@ -122,7 +126,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
 
 
 def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -> list[Incident]:
-    """Return the current incidents, and the repaired ones that are still of interest, worst first.
+    """Return the current incidents, worst first, and then the repaired ones that are still of interest, newest first.
 
     Args:
         status: Normally the merged view. With a single node's status, its peers' alarms lack their details.
@@ -132,7 +136,9 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
     drafts = _Grouping(cluster).list_drafts()
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
-    return [incident for incident, _ in ranked]
+    current = [incident for incident, _ in ranked if incident.state != "ok"]
+    repaired = [incident for incident, _ in ranked if incident.state == "ok"]
+    return [*current, *sorted(repaired, key=lambda incident: incident.since or 0.0, reverse=True)]
 
 
 def build_status_document(status: ClusterStatus, incidents: Sequence[Incident]) -> dict[str, object]:
@@ -206,6 +212,19 @@ class _Cluster:
 
     def get_ongoing_outage(self, group: str) -> Outage | None:
         return next((outage for outage in self.outages.get(group, ()) if outage.until is None), None)
+
+    def list_finished_outages(self, since: float, until: float, failed: Container[str] = ()) -> list[Outage]:
+        """Return the unplanned outages in a period, shortest first, whatever has caused them.
+
+        One that began with a resource's failure has its own incident, and counts only if its group is among `failed`.
+        """
+        found = [
+            outage
+            for outage in chain.from_iterable(self.outages.values())
+            if outage.until is not None and not outage.is_planned and outage.overlaps(since, until)
+            if outage.group in failed or not outage.steps[0].resource
+        ]
+        return sorted(found, key=lambda outage: outage.downtime_s or 0.0)
 
     def find_group(self, subject: str) -> str:
         """Return the ID of the group that is or contains `subject`, or ""."""
@@ -410,8 +429,9 @@ class _Grouping:
                 if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
-            has_lost_groups = not loss.is_unseen and any(event.code == TAKEN_OVER for event in loss.events)
-            was_harmed = loss.fence_state == "fenced" or has_lost_groups
+            has_lost_groups = any(event.code == TAKEN_OVER for event in loss.events)
+            outages = self._cluster.list_finished_outages(loss.since, loss.until or loss.last_at)
+            was_harmed = loss.fence_state == "fenced" or (not loss.is_unseen and (has_lost_groups or bool(outages)))
             is_back = node in self._cluster.reachable
             has_recurred = key in self._drafts or stop_group in self._unstoppable
             if was_harmed and is_back and not has_recurred and not loss.is_requested:
@@ -515,7 +535,12 @@ class _Phrase(Struct, frozen=True):
     values: Mapping[str, object] = {}
 
     def format(self) -> str:
-        return coded(self.code, **{key: ", ".join(names) for key, names in self.names.items()}, **self.values)
+        args = {}
+        for key, names in self.names.items():
+            args[key] = ", ".join(names[:MAX_LISTED_NAMES])
+            if len(names) > MAX_LISTED_NAMES:
+                args[key] += f" +{len(names) - MAX_LISTED_NAMES}"
+        return coded(self.code, **args, **self.values)
 
     def shorten(self, short_names: Mapping[str, str], limit: int) -> str:
         args = {}
@@ -564,7 +589,7 @@ class _Narrator:
 
     def build_incident(self) -> Incident:
         story = self._tell_contact_loss() if self._draft.is_contact_loss else self._tell_fault()
-        outages = self._select_outages(story)
+        outages = self._list_outages(story)
         effect = self._describe_effect(outages)
         impact = self._list_impact(story, effect, outages)
         if effect is not None and story.kind in ("group-down", "group-pending"):
@@ -574,8 +599,12 @@ class _Narrator:
             cause, title = self._fit_title(story.cause, effect)
             is_effect_in_title = title != cause
         further_impact = impact[1:] if is_effect_in_title else impact
+        if self._draft.is_repaired and effect is not None and not is_effect_in_title:  # the downtime matters more
+            title, _ = self._fit_title(effect, None)
+            further_impact = [cause]
         states = {finding.problem.state for finding in self._findings}
-        times = [*self._list_times(story), *(item.since for item in outages)]
+        times = self._list_times(story)
+        times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         return Incident(
             key=self._draft.key,
@@ -632,27 +661,28 @@ class _Narrator:
     def _list_times(self, story: _Story) -> list[float]:
         """Return the times of its alarms and events. A node's loss includes alarms about links that failed earlier."""
         alarms = [alarm for alarm in self._alarms if alarm.subject in self._draft.lost] or self._alarms
-        return [*(alarm.since for alarm in alarms), *(event.at for event in story.events)]
+        times = [*(alarm.since for alarm in alarms), *(event.at for event in story.events)]
+        if self._draft.is_repaired and self._draft.loss is not None:
+            times.append(self._draft.loss.since)
+        return times
 
-    def _select_outages(self, story: _Story) -> list[Outage]:
-        """Return the latest outage that the incident has caused for each group."""
-        draft = self._draft
-        began_at = min(self._list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
-        groups = {finding.group for finding in self._findings if finding.code in UNAVAILABLE_CODES}
-        failed = {self._cluster.find_group(event.subject) for event in story.events if event.code in FAILURE_EVENTS}
-        selected: dict[str, Outage] = {}
-        outages = self._cluster.outages
-        candidates = outages if draft.is_contact_loss else sorted(groups | failed)
-        for outage in (outage for group in candidates for outage in outages.get(group, ())):
-            if outage.until is None:
-                is_caused = outage.group in groups
-            elif draft.is_contact_loss:
-                is_caused = outage.source in draft.lost and outage.until > began_at and not outage.is_planned
-            else:
-                is_caused = outage.group in failed and any(outage.since <= e.at <= outage.until for e in story.events)
-            if is_caused:
-                selected[outage.group] = outage
-        return list(selected.values())
+    def _list_outages(self, story: _Story) -> list[Outage]:
+        """Return each group's ongoing outage, or else its longest one at the time of the incident."""
+        cluster = self._cluster
+        loss = self._draft.loss
+        failures = {cluster.find_group(event.subject): event for event in story.events if event.code in FAILURE_EVENTS}
+        outages: list[Outage | None] = []
+        if self._draft.is_repaired and loss is not None:
+            outages += cluster.list_finished_outages(loss.since, loss.until or loss.last_at, failures)
+        elif self._draft.is_contact_loss:
+            since = min(self._list_times(story), default=self._status.at) - 1.0  # Pacemaker's times are whole seconds
+            outages += cluster.list_finished_outages(since, math.inf, failures)
+        else:
+            for group, event in failures.items():
+                outages += (item for item in cluster.outages.get(group, ()) if item.overlaps(event.at, event.at))
+        outages += (cluster.get_ongoing_outage(item.group) for item in self._findings if item.code in UNAVAILABLE_CODES)
+        by_group = {outage.group: outage for outage in outages if outage is not None}
+        return sorted(by_group.values(), key=lambda outage: outage.group)
 
     def _describe_effect(self, outages: Sequence[Outage]) -> _Phrase | None:
         """Return the worst that is happening, or has happened, to the groups."""
@@ -677,10 +707,12 @@ class _Narrator:
         if not finished:
             return None
         longest = max(finished, key=lambda outage: outage.downtime_s or 0.0)
-        values = {"count": len(finished), "downtime": format_downtime(longest)}
+        code = "effect-was-down"
         if len(finished) > 1:
-            return _Phrase("effect-was-down-many", values=values)
-        return _Phrase("effect-was-down", {"group": [groups[longest.group].display_name]}, values)
+            is_exact = not any(outage.is_lower_bound or outage.is_approximate for outage in finished)
+            code = "effect-was-down-many" if is_exact else "effect-was-down-longest"
+        names = {"group": [outage.title for outage in finished], "longest": [longest.title]}
+        return _Phrase(code, names, {"downtime": format_downtime(longest)})
 
     def _list_impact(self, story: _Story, effect: _Phrase | None, outages: Sequence[Outage]) -> list[str]:
         """Return the clauses of the impact, beginning with `effect` if there is one."""

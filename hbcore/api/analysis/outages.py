@@ -1,19 +1,22 @@
 """Find the periods in which groups were down, from the events of either backend.
 
 `find_outages` is the only computation of downtime. Events are converted to `OutageStep`s, which are replayed in time
-order. The current status decides only whether an unfinished outage is still going on.
+order. A finished outage depends only on what was logged until its end, so each event records what it needs from the
+configuration. The current status decides only whether an unfinished outage is still going on.
 
 An outage begins with the first of these, and ends when the whole group has started:
 
 - The beginning of a stop or restart.
 - The last heartbeat of a lost node, by the clock of the node that took over. The lost node's events are not needed.
 - The detection of a failure. The service failed at some time before, so the downtime is only a lower bound.
+- The start of hbcored on its node, if no node was left to log the loss. That is a lower bound too.
 
 Nothing here does I/O or reads a clock. Times are Unix seconds, by the clock of the node whose status is given.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal
 
@@ -31,6 +34,7 @@ OutageCause = Literal["node-lost", "failure", "move", "restart", "stop"]
 StepKind = Literal[
     "lost",
     "rejoined",
+    "booted",
     "fencing",
     "fence-failed",
     "fenced",
@@ -63,6 +67,7 @@ FENCE_KINDS = ("fencing", "fence-failed", "fenced")
 FAILURE_KINDS = ("failed", "start-failed", "stop-failed")
 START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
 
+_SECONDS = re.compile(r"\d{1,8}(\.\d+)?", re.ASCII)
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
 _REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback", "omitted")
 _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run", "primary-stops")
@@ -72,6 +77,7 @@ _EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES
 _NODE_EVENTS: dict[str, StepKind] = {
     "peer-lost": "lost",
     "peer-two-way": "rejoined",
+    "daemon-started": "booted",
     "fencing": "fencing",
     "fencing-one-way": "fencing",
     "fencing-replica": "fencing",
@@ -119,6 +125,8 @@ class OutageStep(Struct, frozen=True):
             "takeover", the previous owner.
         reason: For "moving", "stopping" and "stopped", the code of the reason, such as "failback".
         text: The reason or the failure in words.
+        silence_s: For "lost", the time since the node's last heartbeat; 0 if that is unknown, as with Pacemaker.
+        last_resource: For a failed stop and Pacemaker's operations, the group's last enabled resource at that time.
     """
 
     at: float
@@ -129,6 +137,8 @@ class OutageStep(Struct, frozen=True):
     peer: str = ""
     reason: str = ""
     text: str = ""
+    silence_s: float = 0.0
+    last_resource: str = ""
 
 
 class Outage(Struct, frozen=True, kw_only=True):
@@ -174,13 +184,17 @@ class Outage(Struct, frozen=True, kw_only=True):
         """The duration of a finished outage; None while it goes on."""
         return None if self.until is None else self.until - self.since
 
+    def overlaps(self, since: float, until: float) -> bool:
+        """True if the group was down at some time in that period."""
+        return self.since <= until and (self.until is None or self.until >= since)
+
 
 def find_outages(events: Iterable[ClusterEvent], status: ClusterStatus) -> list[Outage]:
     """Return the finished outages in the order in which they ended, followed by the ongoing ones.
 
     Args:
         events: The events of all nodes, in any order and without duplicates.
-        status: The current status. It also supplies the deadtime, and the groups of Pacemaker's resources.
+        status: The current status.
     """
     replay = _Replay(status)
     # An event from before the clock was set back would sort after newer ones, and end their outage days later.
@@ -265,13 +279,9 @@ def is_movable(group: GroupStatus) -> bool:
     return group.kind in ("", "group", "resource")
 
 
-def get_deadtime_s(status: ClusterStatus) -> float:
-    """Return how long after its last heartbeat a node is declared lost; 0 with Pacemaker."""
-    value = next((setting.value for setting in status.settings if setting.option == "deadtime"), "")
-    number, _, unit = value.partition(" ")
-    if status.is_pacemaker or not number.replace(".", "", 1).isdecimal():
-        return 0.0
-    return float(number) / (1000 if unit == "ms" else 1)
+def _get_seconds(event: ClusterEvent) -> float:
+    text = get_argument(event.coded, "seconds") or ""
+    return float(text) if _SECONDS.fullmatch(text) else 0.0
 
 
 def _get_nested_code(event: ClusterEvent, argument: DataArgument) -> str:
@@ -290,15 +300,16 @@ def _convert_group_event(event: ClusterEvent) -> OutageStep:
         peer=get_argument(message, "to") or get_argument(message, "peer") or "",
         reason=_get_nested_code(event, "why").removeprefix("cause-"),
         text=str(get_argument(message, "why") or event.text),
+        last_resource=str(get_argument(message, "last") or ""),
     )
 
 
-def _convert_operation(event: ClusterEvent, group: GroupStatus) -> Iterator[OutageStep]:
+def _convert_operation(event: ClusterEvent, group: str) -> Iterator[OutageStep]:
     """Yield the steps for a Pacemaker operation, whose event has the time at which it began."""
-    step = OutageStep(event.at, "failed", event.node, group.name, event.subject)
+    last_resource = str(get_argument(event.coded, "last") or "")
+    step = OutageStep(event.at, "failed", event.node, group, event.subject, last_resource=last_resource)
     task = get_argument(event.coded, "task") or ""
-    seconds = get_argument(event.coded, "seconds") or ""
-    ended_at = event.at + (int(seconds) if seconds.isdecimal() and len(seconds) < 9 else 0)
+    ended_at = event.at + _get_seconds(event)
     if event.code == "pcmk-failed":
         yield replace(step, kind=_FAILED_OPERATIONS.get(task, "failed"), text=event.text)
     elif task == "stop":
@@ -307,14 +318,8 @@ def _convert_operation(event: ClusterEvent, group: GroupStatus) -> Iterator[Outa
     elif task == "start":
         yield replace(step, kind="resource-starting")
         yield replace(step, kind="resource-started", at=ended_at)
-        if event.subject == _get_last_resource(group):
+        if event.subject == last_resource:
             yield replace(step, kind="running", at=ended_at, resource="")
-
-
-def _get_last_resource(group: GroupStatus | None) -> str:
-    """Return the name of the resource that starts last and stops first, or ""."""
-    resources = group.resources if group is not None else []
-    return next((resource.name for resource in reversed(resources) if not resource.disabled), "")
 
 
 class _GroupHistory(Struct):
@@ -333,6 +338,12 @@ class _Loss(Struct):
     step: OutageStep
     rejoined_at: float | None = None
 
+    def lasts_until(self, step: OutageStep | None) -> bool:
+        """True if the node was still lost at a step, or shortly before a start. None stands for the present."""
+        if self.rejoined_at is None:
+            return True
+        return step is not None and self.rejoined_at >= step.at - (MAX_REACTION_S if step.kind in START_KINDS else 0.0)
+
 
 class _Replay:
     """The state of all groups after the steps that have been added, which must be in time order."""
@@ -341,20 +352,19 @@ class _Replay:
         self._status = status
         self._groups = {group.name: group for group in status.groups}
         self._titles: dict[str, str] = {}  # by group, according to its latest event
-        self._deadtime_s = get_deadtime_s(status)
         self._finished: list[Outage] = []
         self._histories: dict[str, _GroupHistory] = {}
         self._losses: dict[tuple[str, str], _Loss] = {}  # by (node, reporter)
         self._fence_steps: dict[str, list[OutageStep]] = {}  # by node
+        self._boots: dict[str, OutageStep] = {}  # the latest, by node
 
     def convert_events(self, events: Iterable[ClusterEvent]) -> Iterator[OutageStep]:
         """Yield the steps that the events imply, and note the names by which they refer to groups."""
-        movable = (group for group in self._status.groups if group.kind and is_movable(group))
-        groups_by_resource = {resource.name: group for group in movable for resource in group.resources}
         for event in events:
             code = event.code
             if code in _NODE_EVENTS:
-                yield OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
+                step = OutageStep(event.at, _NODE_EVENTS[code], event.subject, peer=event.node, text=event.text)
+                yield replace(step, silence_s=_get_seconds(event)) if step.kind == "lost" else step
             elif code == "resource-failed" and event.severity == "warning":
                 continue  # `on_fail: ignore`: no recovery follows
             elif code in _GROUP_EVENTS:
@@ -366,8 +376,8 @@ class _Replay:
             elif code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
                 is_off = get_argument(event.coded, "state") == "success"
                 yield OutageStep(event.at, "fenced" if is_off else "fence-failed", event.subject, text=event.text)
-            elif code in ("pcmk-done", "pcmk-failed") and event.subject in groups_by_resource:
-                yield from _convert_operation(event, groups_by_resource[event.subject])
+            elif code in ("pcmk-done", "pcmk-failed") and (group := get_argument(event.coded, "group")):
+                yield from _convert_operation(event, str(group))
 
     def add(self, step: OutageStep) -> None:
         loss = self._losses.get((step.node, step.peer))
@@ -379,6 +389,8 @@ class _Replay:
         elif step.kind == "rejoined":
             if loss is not None and loss.rejoined_at is None:
                 loss.rejoined_at = step.at
+        elif step.kind == "booted":
+            self._boots[step.node] = step
         else:
             self._fence_steps.setdefault(step.node, []).append(step)
 
@@ -389,7 +401,8 @@ class _Replay:
             if not history.steps and history.owner in ("", step.node):
                 self._set_owner(history, step.node, step.at)
         elif step.kind == "yielded":  # the other node has been running it too
-            if history.owner == step.node:
+            is_starting = any(item.kind == "takeover" and item.node == step.peer for item in history.steps)
+            if history.owner == step.node and not is_starting:
                 self._set_owner(history, step.peer, step.at)
         elif step.kind == "unobserved" or step.reason == "group-removed":
             self._end_without_start(history, step.group, step.at if step.reason else None)
@@ -417,6 +430,8 @@ class _Replay:
 
     def _extend(self, history: _GroupHistory, step: OutageStep) -> None:
         """Add a step to the group's outage, or begin one with it."""
+        if self._status.is_pacemaker and history.steps and history.steps[-1].last_resource != step.last_resource:
+            self._end_without_start(history, step.group, None)  # removing a failed resource needs no start
         if step.kind == "start-failed" and self._is_stopped_on_request(history):
             self._end_without_start(history, step.group, step.at)  # from here on, it is down because of a failure
         if step.kind == "takeover" and step.peer != history.owner and self._is_down_as_planned(history):
@@ -467,21 +482,16 @@ class _Replay:
 
     def _find_loss(self, history: _GroupHistory, observer: str, first: OutageStep | None) -> OutageStep | None:
         """Return the loss of the group's owner that belongs to the outage whose first own step is `first`."""
-        # With Pacemaker, the log has only the losses that the responding node has seen.
-        loss = self._losses.get((history.owner, observer)) if not self._status.is_pacemaker else None
-        if loss is None and (observer == history.owner or self._status.is_pacemaker):
-            losses = (item for (node, _), item in self._losses.items() if node == history.owner)
-            loss = max(losses, key=lambda item: item.step.at, default=None)
-            if first is not None and first.kind not in START_KINDS and not self._status.is_pacemaker:
-                return None  # the owner has accounted for the outage itself
-        if loss is None or loss.step.at < history.owned_since:
-            return None
-        if loss.rejoined_at is None:
-            return loss.step
-        if first is None:
-            return None
-        margin_s = MAX_REACTION_S if first.kind in START_KINDS else 0.0
-        return loss.step if loss.rejoined_at >= first.at - margin_s else None
+        losses = [
+            loss.step
+            for (node, _), loss in self._losses.items()
+            if node == history.owner and loss.step.at >= history.owned_since and loss.lasts_until(first)
+        ]
+        if own := [step for step in losses if step.peer == observer]:
+            return own[0]
+        if first is not None and first.kind not in START_KINDS and not self._status.is_pacemaker:
+            return None  # the owner has accounted for the outage itself
+        return max(losses, key=lambda step: step.at, default=None)  # the observer was down, or is the owner
 
     def _build(self, group: str, history: _GroupHistory, own_steps: Sequence[OutageStep], observer: str) -> Outage:
         """Combine a group's steps with the loss and fencing of its owner, as the node `observer` saw them."""
@@ -492,7 +502,10 @@ class _Replay:
             steps.append(loss)
         began_at = min(step.at for step in steps)
         if first is None or first.kind in START_KINDS:  # fencing may precede the loss
-            began_at = max(history.owned_since, began_at - (MAX_REACTION_S if loss is None else self._deadtime_s))
+            began_at = max(history.owned_since, began_at - (MAX_REACTION_S if loss is None else loss.silence_s))
+            boot = self._boots.get(history.owner)
+            if loss is None and boot is not None and boot.at > history.owned_since > 0:
+                steps.append(boot)
         fence_steps = {step.kind: step for step in self._fence_steps.get(history.owner, ()) if step.at >= began_at}
         steps = sorted([*fence_steps.values(), *steps], key=lambda step: step.at)
         status = self._groups.get(group)
@@ -507,21 +520,21 @@ class _Replay:
             is_approximate=self._status.is_pacemaker,
             steps=tuple(steps),
         )
-        if loss is not None and loss.at - self._deadtime_s <= outage.since:
-            if history.answered_at > loss.at - self._deadtime_s:  # the service outlived the node's heartbeats
+        if loss is not None and loss.at - loss.silence_s <= outage.since:
+            if history.answered_at > loss.at - loss.silence_s:  # the service outlived the node's heartbeats
                 return _date_from_takeover(replace(outage, cause="node-lost"))
-            since = loss.at - self._deadtime_s
+            since = loss.at - loss.silence_s
             if history.is_start_unobserved:
                 return replace(outage, cause="node-lost", since=max(since, history.owned_since), is_lower_bound=True)
-            return replace(outage, cause="node-lost", since=since, is_lower_bound=not self._deadtime_s)
+            return replace(outage, cause="node-lost", since=since, is_lower_bound=not loss.silence_s)
         failed_stop = next((step for step in steps if step.kind in FAILURE_KINDS), None)
-        if failed_stop and failed_stop.kind == "stop-failed" and failed_stop.resource == _get_last_resource(status):
+        if failed_stop and failed_stop.kind == "stop-failed" and failed_stop.resource == failed_stop.last_resource:
             return _date_from_takeover(outage)  # nothing had been stopped, so the service may have gone on
         return outage
 
     def _classify(self, steps: Sequence[OutageStep]) -> OutageCause:
         first = steps[0]
-        if first.kind in ("lost", "takeover", *FENCE_KINDS):
+        if first.kind in ("lost", "booted", "takeover", *FENCE_KINDS):
             return "node-lost"
         if first.reason == "stopped-by-operator":
             return "stop"
@@ -563,12 +576,9 @@ class _Replay:
             loss = self._find_loss(history, status.node, None)
             if loss is None:
                 noticed_at = min((a.since for a in status.alarms if a.subject == history.owner), default=status.at)
-                step = OutageStep(noticed_at, "lost", history.owner, peer=status.node)
-                outage = self._build(group.name, history, [step], status.node)
-            else:
-                outage = self._build(group.name, history, [loss], status.node)
-        else:
-            outage = self._build(group.name, history, steps, status.node)
+                loss = OutageStep(noticed_at, "lost", history.owner, peer=status.node)
+            steps = [loss]
+        outage = self._build(group.name, history, steps, status.node)
         destination = ""
         for step in outage.steps:
             if step.kind == "moving":

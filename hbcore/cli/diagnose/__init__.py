@@ -1,6 +1,6 @@
 """hbctl commands for diagnosis: doctor, report and replay.
 
-`doctor` checks the hosts for problems. `report` summarizes past faults from the nodes' history, and `replay` runs
+`doctor` checks the hosts for problems. `report` lists past outages from the nodes' history, and `replay` runs
 recorded engine input again.
 
 None of them changes the cluster. They mostly format the results of `hbcore.admin` and the engine.

@@ -1121,7 +1121,9 @@ class GroupLifecycle:
             self._record_stopped(now_ns, entry)
             return
         entry.failures += 1
-        self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
+        # If the resource that stops first has failed to, the outage has not begun yet.
+        last = self.resources[-1].resource.name
+        self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail, last=last)
         has_exited = event.outcome is OperationOutcome.FAILED  # as opposed to a timeout
         entry.set_died(entry.stop_evidence is StopEvidence.DIED and has_exited)
         if self.exclusive and not self._may_restart_unstopped(entry) and not entry.lacks_software:

@@ -87,10 +87,6 @@ MESSAGES: dict[str, str] = {
     "suspends I/O: move it to a local disk",
     "drbd-check-script-unused": "{path} is not used, because drbddisk is built in. If it has local changes, move them "
     "to a separate resource or a hook",
-    # hbctl report
-    "report-drbd": "DRBD REPLICAS",
-    "report-drbd-replica": "{name} on {node}: {state}",
-    "report-drbd-protected": "configured with protocol C, resource-and-stonith and the fence-peer handler",
     # Events of the engine
     "replica-outdated": "{group}: DRBD resource {resource} is disconnected, and was marked as outdated on "
     "{replica_node}",

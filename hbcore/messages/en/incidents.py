@@ -111,7 +111,8 @@ MESSAGES: dict[str, str] = {
     "effect-starting": "{group} is starting",
     "effect-starting-many": "{count} groups are starting",
     "effect-was-down": "{group} was down for {downtime}",
-    "effect-was-down-many": "{count} groups were down, one for {downtime}",
+    "effect-was-down-many": "{group} were down for up to {downtime}",
+    "effect-was-down-longest": "{group} were down, {longest} for {downtime}",
     # Impact
     "impact-serving": "all groups are running",
     "impact-restarted": "{group} was restarted on {node}",

@@ -20,7 +20,7 @@ MESSAGES: dict[str, str] = {
     "example-health": "hbctl health\nhbctl health --host nagios@node1",
     "help-metrics": "Print, write or serve Prometheus metrics.",
     "example-metrics": "hbctl metrics\nhbctl metrics --listen 127.0.0.1:9694",
-    "help-report": "Summarize past faults and the downtime that they caused. The report is built from the history of "
+    "help-report": "List past outages and the downtime of each group. The report is built from the history of "
     "all nodes, with passwords masked.",
     "example-report": "hbctl report\nhbctl report --since 3d --output incident.txt",
     "help-alert-ack": "Acknowledge alarms. No further alerts are sent for them unless a service stops. They remain in "

@@ -76,6 +76,7 @@ MESSAGES: dict[str, str] = {
     "tui-failover-more": Plural("{count} more group is not running yet", "{count} more groups are not running yet"),
     "tui-step-last-heartbeat": "last heartbeat from {node}",
     "tui-step-lost": "{node} is unreachable",
+    "tui-step-booted": "hbcored started on {node}",
     "tui-step-fencing": "fencing {node}",
     "tui-step-fenced": "{node} is confirmed off",
     "tui-step-stopping": "stopping on {node}",

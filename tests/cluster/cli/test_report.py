@@ -1,21 +1,24 @@
-"""`hbctl report` after three consecutive faults: a heartbeat link, a database and a power loss.
-
-The report must give each fault's cause, its effect on the services and the recommended action.
-"""
+"""`hbctl report` lists each outage with its events, and never revises it."""
 
 from __future__ import annotations
 
-import json
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.outages import format_downtime
+from hbcore.cli.diagnose.report import Report
 from hbcore.lab.lab import TEMPLATE_DIR
+from tests.support.cluster.common_faults import HA_CF, NODES, read_view
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.hotplug import VETH, add_second_link
 from tests.support.cluster.queries import HOST, until, wait_event, wait_events_shared, write_file
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("ip", "nsenter", "nft")]
 
 DATABASE = """#!/bin/sh
 pid=/run/database.pid
@@ -40,10 +43,8 @@ groups:
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Cluster]:
-    """Two nodes with a website, a database and two heartbeat links."""
+    """Two nodes with a website and a database."""
     config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
-    with (config / "ha.cf").open("a") as file:
-        file.write(f"mcast {VETH} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} 192.168.100.101/24/eth0 database\n")
     write_file(config / "resource.d/database", DATABASE, 0o755)
@@ -51,74 +52,66 @@ def pair(tmp_path: Path) -> Iterator[Cluster]:
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
-        add_second_link(cluster)
         wait_events_shared(cluster)
-        for node in HOST:
-            until(lambda node=node: all(link["state"] == "up" for link in cluster.status(node)["links"]))  # type: ignore[misc]
         yield cluster
 
 
-def assert_in_order(page: str, *parts: str) -> None:
-    offset = 0
-    for part in parts:
-        index = page.find(part, offset)
-        assert index >= 0, f"{part!r} is missing or out of order:\n{page}"
-        offset = index + len(part)
+def read_report(c: Cluster, node: str) -> Report:
+    text = c.hbctl(node, "report", "--json").out
+    assert "wordofsecrecy" not in text
+    return msgspec.json.decode(text, type=Report)
 
 
-def list_fault_kinds(pair: Cluster) -> list[str]:
-    faults = json.loads(pair.hbctl("node2", "report", "--json").out)["faults"]
-    return [fault["incident"]["kind"] for fault in faults]
-
-
-@pytest.mark.slow
-@pytest.mark.needs("ip", "nsenter")
-def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: Cluster) -> None:
-    assert pair.run("node1", "ip", "link", "set", VETH, "down").code == 0
-    wait_event(pair, "node2", "link-lost")
-    until(lambda: "link" in list_fault_kinds(pair))
+def test_outages_stay_the_same_after_the_nodes_return_and_a_change_of_deadtime(pair: Cluster) -> None:
     assert pair.run("node1", "sh", "-c", "touch /etc/ha.d/full; kill $(cat /run/database.pid)").code == 0
     wait_event(pair, "node1", "start-failed")
     until(lambda: {entry["state"] for entry in pair.status("node2")["groups"]} == {"started"})
-    until(lambda: "start-failed" in list_fault_kinds(pair))
     pair.power_off("node1")
-    pair.wait_served(by="node2")
-
-    page = " ".join(pair.hbctl("node2", "report", "--since", "10m").out.split())
-    assert_in_order(
-        page,
-        "DEGRADED",
-        "3 faults, oldest first",
-        "1. ",
-        VETH,
-        "No service was interrupted",
-        "2. ",
-        "database failed to start on node1",
-        "Disk is full",
-        "until node2 started it",
-        "3. ",
-        "node1 lost contact",
-        "website was down from",
-        "until node2 started it",
-        "IMPACT",
-        "database was down for at least",
-        "website was down for",
-        "website (192.168.100.100) is running on node2",
-        "database (192.168.100.101) is running on node2",
-        "RECOMMENDED ACTIONS",
-        "Check the power and network of node1",
-        "EVENTS FROM ALL NODES",
-        "The history of node1 is missing",
+    until(
+        lambda: all((g["state"], g["node"]) == ("started", HOST["node2"]) for g in pair.status("node2")["groups"]), 30
     )
-    assert "wordofsecrecy" not in page
 
-    pair.power_on("node1")  # its history can now be queried
-    until(lambda: pair.status("node2")["nodes"][0]["contact"] == "two-way", 30)
-    until(lambda: " is missing: " not in pair.hbctl("node2", "report").out, 30)
-    text = pair.hbctl("node1", "report", "--json").out
-    assert "wordofsecrecy" not in text
-    report = json.loads(text)
-    assert [entry["incident"]["kind"] for entry in report["faults"]] == ["link", "start-failed", "node-lost"]
-    event_log = pair.hbctl("node1", "events", "--since", "10m").out
-    assert "Disk is full" in event_log, "events from before the reboot must be read from disk"
-    assert not report["missing"] and not report["split_brains"]
+    before = read_report(pair, "node2")
+    assert [(item.title, item.cause) for item in before.outages] == [("database", "failure"), ("website", "node-lost")]
+    assert list(before.missing) == [HOST["node1"]]
+    page = " ".join(pair.hbctl("node2", "report", "--since", "10m").out.split())
+    assert all(format_downtime(outage) in page for outage in before.outages)
+    assert "Disk is full" in page and "wordofsecrecy" not in page
+
+    pair.power_on("node1")
+    pair.wait_served(by="node1", timeout=90)
+    until(lambda: not any(read_report(pair, node).missing for node in HOST), 30, 1.0)
+    result = pair.hbctl("node2", "config", "set", "deadtime", "3", "--yes")
+    assert result.code == 0, result
+    until(lambda: not read_report(pair, "node1").missing, 30, 1.0)
+    for node in HOST:
+        after = read_report(pair, node)
+        assert after.outages[:2] == before.outages and not after.split_brains
+    assert "Disk is full" in pair.hbctl("node1", "events", "--since", "10m").out
+
+
+@pytest.mark.timeout(300)
+def test_outage_without_quorum_is_reported_although_its_node_was_never_lost(tmp_path: Path) -> None:
+    def list_titles() -> list[str]:
+        return [item.title.text for item in list_incidents(*read_view(c, "node1")) if item.state == "ok"]
+
+    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
+    write_file(config / "ha.cf", HA_CF)
+    write_file(config / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
+    write_file(config / "hbcore.yaml", "schema: 1\nprofile: vm\n")
+    with Cluster(config=config, nodes=NODES) as c:
+        c.start()
+        c.wait_served(by="node1", timeout=90)
+        until(lambda: read_view(c, "node1")[0].reachable_nodes == list(NODES), 60)
+        cut_at = time.monotonic()
+        for node in ("node2", "node3"):
+            c.power_off(node)
+        until(lambda: not read_view(c, "node1")[0].quorum.quorate, 30)
+        time.sleep(5)
+        for node in ("node2", "node3"):
+            c.power_on(node)
+        c.wait_served(by="node1", timeout=90)
+        (outage,) = until(lambda: [item for item in read_report(c, "node1").outages if item.until], 30, 1.0)
+        tolerance_s = 1.0 + 2 * c.stalls.longest_ms(cut_at) / 1000
+        assert outage.downtime_s == pytest.approx(c.outage_ms(cut_at, page=True) / 1000, abs=tolerance_s)
+        until(lambda: any(format_downtime(outage) in title for title in list_titles()), 30, 0.5)

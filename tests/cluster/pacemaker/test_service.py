@@ -11,7 +11,6 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -79,10 +78,6 @@ def read_metrics(c: Cluster, node: str, name: str) -> list[tuple[dict[str, str],
     return [(sample.labels, sample.value) for family in families for sample in family.samples if sample.name == name]
 
 
-def read_faults(c: Cluster, node: str) -> list[dict[str, Any]]:
-    return list(json.loads(c.hbctl(node, "report", "--json").out)["faults"])
-
-
 def restart_service(c: Cluster, node: str) -> None:
     (pid,) = c.run(node, "pgrep", "-f", "-x", SERVICE).out.split()
     start = f"kill {pid}; setsid {sys.executable} -m hbcore.pacemaker --listen </dev/null >>/var/log/service.err 2>&1 &"
@@ -105,13 +100,9 @@ def test_power_loss_of_the_first_sender_gives_one_alert_and_one_resolution(site:
     c.power_on("node1")
     inbox.expect("success", "node1", quiet_s=5)
     wait_healthy(c)
-    # node1 derives its own outage from the fencing history, which is synchronized some time after it rejoins.
-    until(lambda: read_faults(c, "node1"), 60, 1.0)
-    for node, kind in (("node2", "node-fenced"), ("node1", "fenced-and-back")):
-        (fault,) = read_faults(c, node)
-        assert (fault["incident"]["kind"], fault["incident"]["nodes"]) == (kind, ["node1"]) and fault["until"]
-        if node == "node2":
-            assert [outage["group"] for outage in fault["outages"] if outage["until"]] == ["website"]
+    outages = json.loads(c.hbctl("node2", "report", "--json").out)["outages"]
+    (outage,) = (item for item in outages if item["cause"] == "node-lost")
+    assert (outage["group"], outage["source"]) == ("website", "node1") and outage["until"]
     print(c.hbctl("node2", "report").out)
 
 

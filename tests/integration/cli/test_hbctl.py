@@ -515,11 +515,11 @@ def test_pacemaker_command_suggests_the_hbctl_equivalent() -> None:
 
 def test_report_is_printed_written_to_a_file_or_given_as_json(served: ServerThread, tmp_path: Path) -> None:
     result = served.hbctl("report", "--since", "10m")
-    assert result.returncode == 0 and "All services are running" in result.stdout and "NO FAULTS" in result.stdout
-    assert json.loads(served.hbctl("report", "--json").stdout)["faults"] == []
+    assert result.returncode == 0 and "OUTAGES" in result.stdout
+    assert json.loads(served.hbctl("report", "--json").stdout)["outages"] == []
     path = tmp_path / "page"
     assert served.hbctl("report", "--output", str(path)).stdout == ""
-    assert "All services are running" in path.read_text() and path.stat().st_mode & 0o777 == 0o600
+    assert "OUTAGES" in path.read_text() and path.stat().st_mode & 0o777 == 0o600
     assert served.hbctl("report", "--since", "yesterdey").returncode == 2
 
 

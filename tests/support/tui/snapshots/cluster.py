@@ -262,7 +262,7 @@ def list_events(state: State, node: str) -> list[ClusterEvent]:
         add(STARTED_AT, owner, "group-started", address, "start")
     add(NOW - 3600, "node1", "config-applied", "", "config", version=3, user="alice")
     if lost := LOST_NODE[state]:
-        add(FAULT_AT, "node2", "peer-lost", lost, "node", "error")
+        add(FAULT_AT, "node2", "peer-lost", lost, "node", "error", seconds=3)
         add(FAULT_AT + 0.1, "node2", "fencing", lost, "fence", "warning")
         if state == "degraded":
             add(FAULT_AT + 1.9, "node2", "fenced", lost, "fence")

@@ -153,6 +153,23 @@ def test_failed_stop_keeps_its_key_through_fencing_and_is_told_after_the_nodes_r
     assert cluster.list_incidents(1, later_s=REPAIRED_RETENTION_S) == []
 
 
+def test_recovered_incidents_name_the_longest_outage_on_any_node_and_are_newest_first() -> None:
+    status = status_with_lost_nodes(list("abc"), {})
+    group = status.groups[0]
+    events = [
+        logged("peer-lost", "b", "a", status.at - 60),
+        logged("taken-over", group.name, "a", status.at - 60, peer="b"),
+        logged("group-started", group.name, "a", status.at - 59),
+        logged("peer-lost", "c", "a", status.at - 50),
+        logged("lapsed", group.name, "a", status.at - 49),
+        *(logged("peer-two-way", node, "a", status.at - 10) for node in "bc"),
+        logged("group-started", group.name, "a", status.at - 9),
+    ]
+    incidents = check_incidents(status, events)
+    assert [(item.state, item.nodes) for item in incidents] == [("ok", ["c"]), ("ok", ["b"])]
+    assert all(group.display_name in item.title.text and "40.0" in item.title.text for item in incidents)
+
+
 def test_further_impact_leaves_out_only_what_the_title_states() -> None:
     cluster = Cluster()
     cluster.sim.machines[0].kill_services()

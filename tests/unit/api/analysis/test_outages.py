@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.outages import add_measured_downtime, find_outages, get_deadtime_s
+from hbcore.api.analysis.outages import add_measured_downtime, find_outages
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
@@ -43,10 +43,10 @@ def summarize(events: list[ClusterEvent], current: ClusterStatus) -> list[tuple[
 
 RUNNING = status(5000.0, "started", "node2")
 STARTED = event(10.0, "node1", "group-started")
-DEADTIME_S = get_deadtime_s(RUNNING)
+DEADTIME_S = 0.75  # at that time; the status has another
 NODE_LOSS = [
-    event(100.0, "node2", "peer-lost", "node1"),
-    event(100.1, "node3", "peer-lost", "node1"),
+    event(100.0, "node2", "peer-lost", "node1", seconds=DEADTIME_S),
+    event(100.1, "node3", "peer-lost", "node1", seconds=DEADTIME_S),
     event(100.2, "node2", "fencing", "node1"),
     event(101.0, "node2", "fenced", "node1"),
     event(101.1, "node2", "taken-over", peer="node1"),
@@ -58,7 +58,7 @@ def test_failover_is_dated_from_the_last_heartbeat_without_the_lost_nodes_events
     (outage,) = find_outages(NODE_LOSS, RUNNING)
     assert (outage.source, outage.destination, outage.cause) == ("node1", "node2", "node-lost")
     assert [step.kind for step in outage.steps] == ["lost", "fencing", "fenced", "takeover", "running"]
-    assert DEADTIME_S > 0 and outage.downtime_s == pytest.approx(1.3 + DEADTIME_S)
+    assert outage.downtime_s == pytest.approx(1.3 + DEADTIME_S)
     assert not outage.is_lower_bound
 
 
@@ -69,6 +69,24 @@ def test_loss_of_a_node_that_has_not_reported_its_start_is_not_part_of_the_move(
         ("move", moved_at, moved_at, True),
         ("node-lost", max(moved_at, 100.0 - DEADTIME_S), 101.3, True),
     ]
+
+
+@pytest.mark.parametrize("code", ["yielded", "lapsed", "group-stopped"])
+@pytest.mark.parametrize("at", [99.9, 101.2, 150.0])
+def test_events_that_the_lost_node_delivers_later_change_no_outage(code: str, at: float) -> None:
+    late = event(at, "node1", code, peer="node2")
+    assert summarize([STARTED, *NODE_LOSS, late], RUNNING) == summarize(NODE_LOSS, RUNNING)
+
+
+def test_loss_that_only_a_third_node_saw_dates_the_outage() -> None:
+    events = [STARTED, NODE_LOSS[1], event(170.0, "node2", "group-started")]
+    assert summarize(events, RUNNING) == [("node-lost", 100.1 - DEADTIME_S, 170.0, False)]
+
+
+def test_power_loss_of_all_nodes_is_an_outage_and_a_restart_of_hbcored_is_none() -> None:
+    events = [STARTED, event(100.0, "node1", "daemon-started", "node1"), event(104.0, "node1", "group-started")]
+    assert summarize(events, RUNNING) == [("node-lost", 100.0, 104.0, True)]
+    assert summarize([*events, event(101.0, "node1", "group-found")], RUNNING) == []
 
 
 def test_stop_of_a_dependent_for_its_primary_is_no_failure() -> None:
@@ -154,7 +172,7 @@ def test_failed_stop_counts_from_the_move_only_if_another_resource_had_stopped(r
     events = [
         STARTED,
         event(30.0, "node1", "moving", to="node2", why="pinned"),
-        event(31.0, "node1", "stop-failed", resource=resource, detail="exit 1"),
+        event(31.0, "node1", "stop-failed", resource=resource, detail="exit 1", last="apache2"),
         event(45.0, "node2", "fenced", "node1"),
         event(46.0, "node2", "group-started"),
     ]
@@ -190,8 +208,18 @@ def test_preview_has_the_downtime_of_the_last_comparable_outage() -> None:
     assert failed_over.outage_ms == pytest.approx((1.3 + DEADTIME_S) * 1000)
 
 
-def operation(at: float, node: str, task: str, resource: str, seconds: int = 0) -> ClusterEvent:
-    return event(at, node, "pcmk-done", resource, resource=resource, task=task, node=node, seconds=seconds)
+def operation(at: float, node: str, task: str, resource: str, seconds: int = 0, last: str = "apache2") -> ClusterEvent:
+    args = {"resource": resource, "task": task, "node": node, "seconds": seconds, "group": WEB, "last": last}
+    return event(at, node, "pcmk-done", resource, **args)
+
+
+def test_pacemaker_outage_does_not_outlast_the_removal_of_its_resource() -> None:
+    events = [
+        operation(10.0, "node1", "stop", "apache2", seconds=1),
+        operation(50.0, "node1", "stop", WEB, last=WEB),
+        operation(51.0, "node2", "start", WEB, last=WEB),
+    ]
+    assert summarize(events, status(100.0, "started", "node2", kind="group"))[-1] == ("move", 50.0, 51.0, False)
 
 
 def test_pacemaker_move_lasts_until_the_last_start_has_finished() -> None:
@@ -203,6 +231,7 @@ def test_pacemaker_move_lasts_until_the_last_start_has_finished() -> None:
     ]
     (outage,) = find_outages(events, status(100.0, "started", "node2", kind="group"))
     assert (outage.source, outage.cause, outage.downtime_s, outage.is_approximate) == ("node1", "move", 5.0, True)
+    assert find_outages(events, status(200.0, "started", "node2", kind="group", resources=[])) == [outage]
 
 
 @pytest.mark.parametrize("is_loss_logged", [True, False])
