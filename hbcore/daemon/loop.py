@@ -55,6 +55,7 @@ from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import watch_disks
+from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -131,6 +132,8 @@ class DaemonLoop:
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
+        self._split_brains = SplitBrainMonitor(state_dir, self._event_log.write)
+        self._inputs.split_brains = self._split_brains.unacknowledged
         self._inputs.uptimes = (
             handover_files.take(self._runtime / UPTIME_FILE, Uptimes, resumed=hello.resumed) or Uptimes()
         )
@@ -809,6 +812,7 @@ class DaemonLoop:
         if hasattr(self, "_server"):
             self._server.publish_event(event)
             self._alerts.record_event(event)
+            self._split_brains.observe(event, self._engine.state)
             if event.code == "peer-two-way" and event.node == self._hello.node:  # a partition may have hidden them too
                 self._fencer.recheck_failed_devices()
 

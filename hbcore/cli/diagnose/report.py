@@ -34,7 +34,7 @@ PAGE_WIDTH = 100
 MAX_OUTAGES = 100  # in the text report; --json has no limit
 MAX_STEPS = 6  # of each outage in the text report
 SHOWN_STEP_KINDS = ("lost", "booted", "fence-failed", "fenced", "restarting", *FAILURE_KINDS)
-SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a group or its address was on two nodes
+SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers", "alarm-split-brain")
 PACEMAKER_DOWN_CODES = ("pcmk-stopped", "pcmk-tool-timeout", "pcmk-unreadable")  # its files can still be collected
 
 

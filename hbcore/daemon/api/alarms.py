@@ -28,6 +28,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_pin
 from hbcore.daemon.config_progress import add_version_alarms
 from hbcore.daemon.drivers.fencing import has_working_device
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
+from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
@@ -104,6 +105,8 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     _add_ping_alarms(state, now_ns, alarm)
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
+    for name, event in inputs.split_brains.items():
+        alarms.append(make_alarm(SPLIT_BRAIN_CODE, event.coded, event.at, name, node=state.node_name))
     for director in inputs.directors.values():
         if director is not None and not state.is_witness:
             _add_director_alarms(state.node_name, director, alarm)

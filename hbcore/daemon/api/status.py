@@ -53,6 +53,7 @@ from hbcore.daemon.api.reasons import (
 from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_ping_up, list_ping_targets, to_unix_time
 from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
+from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
@@ -120,7 +121,8 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
         version=__version__,
         pings=[_build_ping(state, name, now_ns) for name in list_ping_targets(state)],
         alarms=alarms,
-        acknowledged=[_build_ack(event) for event in inputs.acks.values()],
+        # A split brain's alarm ends with its acknowledgment, so one that is raised must never count as acknowledged.
+        acknowledged=[ack for ack in map(_build_ack, inputs.acks.values()) if ack.code != SPLIT_BRAIN_CODE],
         settings=_build_settings(state),
         fence_devices=_build_fence_devices(inputs),
         checks=inputs.checks,

@@ -75,6 +75,7 @@ class StatusInputs(Struct):
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     addresses: Mapping[str, list[str]] = field(default_factory=dict)  # PeerClients.addresses
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
+    split_brains: Mapping[str, ClusterEvent] = field(default_factory=dict)  # SplitBrainMonitor.unacknowledged
     config: ConfigState = field(default_factory=ConfigState)
     accepted_risks: tuple[AcceptedRisk, ...] = ()  # the engine's configuration lacks them
 

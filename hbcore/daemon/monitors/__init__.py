@@ -8,6 +8,7 @@ log:
 - `link_state` detects silent links and late heartbeats, and `link_diagnosis` finds out why a link is silent.
 - `network_mounts` detects hung network shares, so that they are not mistaken for failed resources.
 - `disk_space` detects that a group's file system is full.
+- `split_brain` remembers that an exclusive group has run on two nodes.
 - `installation` checks that a new daemon could still start.
 - `units` detects that systemd could start a service of an exclusive group by itself.
 - `migration` follows a migration to Pacemaker, during which most commands are refused.

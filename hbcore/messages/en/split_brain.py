@@ -8,6 +8,7 @@ MESSAGES: dict[str, str] = {
     "ack-none": "No unacknowledged alarms.",
     "help-ack-about": "only alarms for this node, link or group, as named in `hbctl status`",
     # Alarms
+    "alarm-split-brain": "{group} ran on two nodes at once ({nodes}), so its data may be corrupted",
     "split-brain-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Both are writing; data is at risk",
     "split-brain-non-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Clients may reach either node",
     "split-partition": "PARTITION: {sides} are up but disconnected",

@@ -1,0 +1,51 @@
+"""Test which split brains are remembered, and what ends their alarm."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hbcore.api.schema.events import ClusterEvent
+from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE, SplitBrainMonitor
+from hbcore.history.event_log import ALARM_ACK_CODE
+from hbcore.host.process.async_writer import flush_all
+from hbcore.messages.coded_text import coded
+from hbcore.model.effects import LogEvent
+from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import build_cluster
+from tests.support.sim.invariants.majority import MajorityChecker
+
+GROUP = "mysqld0"
+
+
+def event(at: float, node: str, code: str, subject: str = GROUP) -> ClusterEvent:
+    return ClusterEvent(id=1, at=at, node=node, code=code, subject=subject, text=coded(code, peer="node2"))
+
+
+def test_split_brain_survives_restarts_and_repeated_events_until_it_is_acknowledged(tmp_path: Path) -> None:
+    world = SimWorld(build_cluster(3, exclusive_groups=1), MajorityChecker(), seed=1)
+    for machine in world.machines:
+        machine.boot()
+    world.run(2)
+    engine = world.machines[0].engine
+    assert engine is not None
+    logged: list[LogEvent] = []
+
+    def is_raised_after(item: ClusterEvent) -> bool:
+        SplitBrainMonitor(tmp_path, logged.append).observe(item, engine.state)
+        assert flush_all(30)
+        return bool(SplitBrainMonitor(tmp_path, logged.append).unacknowledged)
+
+    is_raised_after(event(90, "node1", "both-hold"))
+    assert not logged, "the peer runs nothing"
+    for group in engine.state.groups:
+        is_raised_after(event(90, "node1", "yielded", group))
+    assert [(entry.code, entry.about) for entry in logged] == [(SPLIT_BRAIN_CODE, GROUP)]
+
+    first = event(100, "node2", SPLIT_BRAIN_CODE)
+    ack = event(110, "node3", ALARM_ACK_CODE, f"{SPLIT_BRAIN_CODE} {GROUP}")
+    assert is_raised_after(first)
+    assert is_raised_after(event(105, "node1", ALARM_ACK_CODE, f"both-hold {GROUP}"))
+    assert not is_raised_after(ack)
+    assert not is_raised_after(first)
+    assert is_raised_after(event(200, "node2", SPLIT_BRAIN_CODE))
+    assert is_raised_after(first) and is_raised_after(ack)
