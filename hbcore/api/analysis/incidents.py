@@ -419,6 +419,7 @@ class _Grouping:
     def _add_logged_losses(self) -> None:
         """Add the losses that only the events show: those that have ended, and nodes that are being fenced."""
         lost = {node for draft in self._contact_losses for node in draft.lost}
+        unharmed = []
         for node in self._cluster.sort_nodes(self._cluster.losses.keys() - lost):
             loss = self._cluster.losses[node]
             if self._status.at - (loss.until or loss.last_at) > REPAIRED_RETENTION_S:
@@ -429,13 +430,34 @@ class _Grouping:
                 if stop_group and loss.fence_state == "fenced":  # its heartbeats are not overdue yet
                     self._add_contact_loss(key, [node], []).loss = loss
                 continue
-            has_lost_groups = any(event.code == TAKEN_OVER for event in loss.events)
-            outages = self._cluster.list_finished_outages(loss.since, loss.until or loss.last_at)
-            was_harmed = loss.fence_state == "fenced" or (not loss.is_unseen and (has_lost_groups or bool(outages)))
-            is_back = node in self._cluster.reachable
             has_recurred = key in self._drafts or stop_group in self._unstoppable
-            if was_harmed and is_back and not has_recurred and not loss.is_requested:
-                self._drafts[key] = _Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
+            if node not in self._cluster.reachable or has_recurred or loss.is_requested:
+                continue
+            draft = _Draft(key, lost=[node], loss=loss, is_contact_loss=True, is_repaired=True)
+            has_lost_groups = not loss.is_unseen and any(event.code == TAKEN_OVER for event in loss.events)
+            if loss.fence_state == "fenced" or has_lost_groups:
+                self._drafts[key] = draft
+            elif not loss.is_unseen:
+                unharmed.append(draft)
+        self._add_losses_with_untold_outages(unharmed)
+
+    def _add_losses_with_untold_outages(self, drafts: Sequence[_Draft]) -> None:
+        """Add each of these repaired losses during which a group was down, unless another incident says so.
+
+        A node that is cut off reports all others as lost, so the loss of the group's own node goes first.
+        """
+        if not drafts or self._contact_losses:
+            return
+
+        def find(draft: _Draft) -> set[Outage]:
+            assert draft.loss is not None
+            return set(self._cluster.list_finished_outages(draft.loss.since, draft.loss.until or draft.loss.last_at))
+
+        told = {outage for draft in self._drafts.values() if draft.is_repaired for outage in find(draft)}
+        for draft in sorted(drafts, key=lambda item: all(outage.source not in item.lost for outage in find(item))):
+            if untold := find(draft) - told:
+                self._drafts.setdefault(draft.key, draft)
+                told |= untold
 
     def _get_group_key(self, group: str) -> str:
         return f"stop {group}" if group in self._unstoppable else f"group {group}"

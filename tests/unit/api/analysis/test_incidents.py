@@ -165,9 +165,10 @@ def test_recovered_incidents_name_the_longest_outage_on_any_node_and_are_newest_
         *(logged("peer-two-way", node, "a", status.at - 10) for node in "bc"),
         logged("group-started", group.name, "a", status.at - 9),
     ]
-    incidents = check_incidents(status, events)
-    assert [(item.state, item.nodes) for item in incidents] == [("ok", ["c"]), ("ok", ["b"])]
-    assert all(group.display_name in item.title.text and "40.0" in item.title.text for item in incidents)
+    (incident,) = check_incidents(status, events)
+    assert group.display_name in incident.title.text and "40.0" in incident.title.text
+    incidents = check_incidents(status, [*events, logged("peer-two-way", "b", "a", status.at - 55)])
+    assert [(item.nodes, "40.0" in item.title.text) for item in incidents] == [(["c"], True), (["b"], False)]
 
 
 def test_further_impact_leaves_out_only_what_the_title_states() -> None:
