@@ -49,7 +49,7 @@ from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement, is_faulty_dependent, must_leave_for_agent
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, AllFail
 from hbcore.model.effects import RecordStage
 from hbcore.model.heartbeat import CheckHealth, NodeMode
 from hbcore.model.replication import DiskState
@@ -636,8 +636,10 @@ def _has_fault(group: Group) -> bool | None:
     """True if a fault of this node keeps it from running the group, or None if a first result is still missing.
 
     These are the causes of the local blockers. The blockers themselves also depend on whether a peer could do better.
+    With `all_fail: keep`, a failed check only ranks the node last. It is no fault, like a weighted one in keepalived.
     """
-    problem, checks = group.environment.problem, group.checks.health
+    problem = group.environment.problem
+    checks = group.checks.health if group.definition.all_fail is AllFail.STOP else None
     has_problem = problem and problem != Blocker.HOST_NOT_INSPECTED
     if has_problem or group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
         return True

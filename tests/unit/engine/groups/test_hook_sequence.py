@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.groups.hooks import MAX_WAITING_EVENTS
-from hbcore.model.config import SECOND, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
+from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, ClusterConfig, Hook, HookEvent
 from hbcore.model.events import CheckChanged
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -116,9 +116,23 @@ def test_failed_start_is_a_fault_until_it_is_cleared(nodes: int, witnesses: int)
     assert take_hooks(sim) == ["", "standby"]
 
 
+def build_checked_config(all_fail: AllFail) -> ClusterConfig:
+    checks = (CheckDef("web", CheckKind.RUN, "true"),)
+    return with_group(with_hooks(database_config(2)), checks=checks, all_fail=all_fail)
+
+
+@pytest.mark.parametrize(("all_fail", "event"), [(AllFail.KEEP, "standby"), (AllFail.STOP, "fault")])
+def test_all_fail_selects_the_hook_of_an_owner_whose_check_fails(all_fail: AllFail, event: str) -> None:
+    sim = MajoritySim(build_checked_config(all_fail))
+    sim.run(4)
+    take_hooks(sim)
+    sim.node(1).send_event(CheckChanged(GROUP, "web", False))
+    sim.run(8)
+    assert take_hooks(sim) == [event, "active"]
+
+
 def test_only_a_failed_check_is_a_fault_and_the_queue_is_bounded() -> None:
-    config = with_group(with_hooks(database_config(2)), checks=(CheckDef("web", CheckKind.RUN, "true"),))
-    sim = MajoritySim(config)
+    sim = MajoritySim(build_checked_config(AllFail.STOP))
     sim.run(4)
     assert take_hooks(sim)[1] == "standby"
     for passing, expected in ((None, ""), (False, "fault"), (None, ""), (True, "standby")):
