@@ -100,14 +100,23 @@ def load_alert_targets(config_dir: Path) -> tuple[tuple[AlertTarget, ...], Probl
 
 def parse_draft(files: Mapping[str, bytes | None]) -> ClusterConfig:
     """Return as much of a configuration as can be parsed from file contents, given by name. Never run the result."""
-    return _parse_draft(*(files.get(name) or b"" for name in cluster.FILE_NAMES))
+    return _parse_draft(*(files.get(name) or b"" for name in cluster.FILE_NAMES))[0]
+
+
+def parse_valid(files: Mapping[str, bytes | None]) -> ClusterConfig | None:
+    """Like `parse_draft`, but return None if the files have an error."""
+    draft, is_valid = _parse_draft(*(files.get(name) or b"" for name in cluster.FILE_NAMES))
+    return draft if is_valid else None
 
 
 @functools.lru_cache(maxsize=4)  # a change consults its old and new configuration many times
-def _parse_draft(*contents: bytes) -> ClusterConfig:
+def _parse_draft(*contents: bytes) -> tuple[ClusterConfig, bool]:
     ha_text, resources_text, yaml_text = (data.decode("utf-8", "surrogateescape") for data in contents)
-    parsed = (ha_cf.parse(ha_text)[0], haresources.parse(resources_text)[0], hbcore_yaml.parse(yaml_text)[0])
-    return cluster.build_draft(cluster.ParsedFiles(*parsed))[0]
+    ha, ha_problems = ha_cf.parse(ha_text)
+    groups, group_problems = haresources.parse(resources_text)
+    options, option_problems = hbcore_yaml.parse(yaml_text)
+    draft, problems = cluster.build_draft(cluster.ParsedFiles(ha, groups, options))
+    return draft, cluster.is_valid(draft, [*ha_problems, *group_problems, *option_problems, *problems])
 
 
 def _has_errors(problems: list[Problem] | tuple[Problem, ...]) -> bool:

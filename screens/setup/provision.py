@@ -31,6 +31,7 @@ STATE_STYLES: dict[CheckState, tuple[str, Tone]] = {  # the glyph and the tone
 UNTESTED_CODES = (
     "fence-unchecked",
     "group-test-closed",
+    "group-test-inconclusive",
     "group-test-moved",
     "group-test-no-address",
     "group-test-no-client",

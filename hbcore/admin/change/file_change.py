@@ -11,13 +11,15 @@ from hbcore.admin.change import changeset, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
+from hbcore.admin.change.staging import problem_to_api
+from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult, SettingChange
 from hbcore.api.schema.replication import ConfigFinding, HaCfChange
 from hbcore.config.edit.settings_edit import SettingsEditor
-from hbcore.config.load import parse_draft
+from hbcore.config.load import parse_draft, parse_valid
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
@@ -72,7 +74,7 @@ def plan_file_change(
         return msgspec.structs.replace(prepared, restore=restore)
 
     def complete(plan: ChangePlan) -> ChangePlan:
-        findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft)]
+        findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft), *_list_outcomes(draft)]
         return add_adoption(plan, context, draft).add_findings(findings)
 
     draft = prepare(after, ha_cf)
@@ -141,6 +143,14 @@ def _list_warnings(draft: Changeset) -> Iterator[ConfigFinding]:
     for old in parse_draft(committed.files).groups if committed.is_stored else ():
         if stops := list_stops(old, groups.get(old.name)):
             yield warn("review-local-stops", group=old.display_name, resources=", ".join(item.name for item in stops))
+
+
+def _list_outcomes(draft: Changeset) -> Iterator[ConfigFinding]:
+    """Yield what a power loss would do to each group that the change affects."""
+    if draft.has_errors or (config := parse_valid(draft.after)) is None:
+        return
+    for outcome in list_outcomes(config, parse_valid(draft.before)):
+        yield msgspec.structs.replace(problem_to_api(outcome), values=[])  # it concerns no single field of a form
 
 
 def apply_settings(files: FileContents, editor: SettingsEditor) -> FileContents:

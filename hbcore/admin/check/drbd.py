@@ -37,15 +37,25 @@ def find_problems(
     """Examine the DRBD resources of each group that `node` may run, unless `previous` has the same resources."""
     unchanged = [group.resources for group in previous.groups] if previous else []
     groups = [group for group in config.groups if node not in config.witnesses and group.resources not in unchanged]
+    reports = _examine_groups(groups)
+    return tuple(diagnose_groups(config, groups, reports, config_dir, set(filter(_is_disabled, reports))))
 
+
+def list_unprotected_groups(config: ClusterConfig) -> list[str]:
+    """Return the names of the groups whose DRBD configuration on this host is known not to rule out stale data."""
+    reports = _examine_groups(config.groups)
+    unprotected = {name for name, report in reports.items() if report.readable and report.problems}
+    return [group.name for group in config.groups if unprotected.intersection(group.drbd_resources)]
+
+
+def _examine_groups(groups: Sequence[GroupDef]) -> dict[str, ConfigReport]:
     async def examine_all() -> dict[str, ConfigReport]:
         return {name: await examine_resource(name) for group in groups for name in group.drbd_resources}
 
-    reports: dict[str, ConfigReport] = {}
-    if any(group.drbd_resources for group in groups):
-        with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
-            reports = executor.submit(lambda: asyncio.run(examine_all())).result()
-    return tuple(diagnose_groups(config, groups, reports, config_dir, set(filter(_is_disabled, reports))))
+    if not any(group.drbd_resources for group in groups):
+        return {}
+    with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
+        return executor.submit(lambda: asyncio.run(examine_all())).result()
 
 
 def _is_disabled(name: str) -> bool:

@@ -98,6 +98,19 @@ def find_problems(
     return findings.finish()
 
 
+def find_mistyped_fstypes(config: ClusterConfig) -> tuple[Problem, ...]:
+    """Warn about types that resemble a known one. Only a node can tell whether it supports any other type."""
+    findings = ProblemReport("haresources")
+    for mount in iter_mounts(config.groups):
+        if (
+            mount.fstype
+            and mount.fstype not in KNOWN_FSTYPES
+            and (closest := find_closest(mount.fstype, KNOWN_FSTYPES))
+        ):
+            findings.warning(mount.group.location.line, "mount-fstype-near", kind=mount.fstype, closest=closest)
+    return findings.finish()
+
+
 def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemReport) -> None:
     """Reject a mount unit that needs a permit and that fstab mounts at boot, which would end in emergency mode."""
     devices = {directory: path for path, directory in iter_boot_mounts(read_text(fstab))}

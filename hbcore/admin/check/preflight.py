@@ -30,7 +30,6 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import vip_placement
 from hbcore.host.net.procfs_net import (
@@ -54,7 +53,6 @@ from hbcore.host.process import realtime
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
-    SECOND,
     Address,
     ClusterConfig,
     GroupDef,
@@ -66,9 +64,7 @@ from hbcore.model.config import (
     StaleData,
 )
 from hbcore.model.keys import Keyring
-from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime, unfenced_takeover_ns
-
-SLOW_DEADTIME_NS = 10 * SECOND  # heartbeat tutorials recommend 30 s; the wan profile uses 5 s
+from hbcore.model.timing import needs_realtime
 
 
 class PreflightResult(Struct, frozen=True):
@@ -147,6 +143,8 @@ def run_preflight(
     problems += program_problems
     if options.is_on_node(draft):
         _add_host_problems(problems, draft, options, is_valid=config is not None)
+    else:
+        problems += mounts.find_mistyped_fstypes(draft)
     if config is not None:
         _add_valid_config_problems(problems, config, options)
     if has_errors(problems):
@@ -298,9 +296,6 @@ def _check_ha_cf_settings(config: ClusterConfig, findings: ProblemReport) -> Non
     interfaces = {link.device for link in config.links}
     if len(interfaces) == 1:
         findings.note(0, "single-link-multi-node" if config.uses_majority else "single-link", device=interfaces.pop())
-    deadtime_ns = config.timing.deadtime_ns
-    if deadtime_ns >= SLOW_DEADTIME_NS and "deadtime" not in (c.option for c in config.applied_defaults):
-        findings.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), default=format_time(STANDARD.deadtime_ns))
     if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
         summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
         findings.note(0, "profile-defaults", profile=config.applied_defaults[0].profile, settings=summary)
@@ -324,11 +319,6 @@ def _check_group_protection(config: ClusterConfig, group: GroupDef, findings: Pr
         findings.warning(line, "drbd-stale-allowed", group=name)
     if nodes := config.list_unfenced_replicas(group):
         findings.warning(line, "drbd-no-power-fencing", group=name, nodes=", ".join(nodes))
-    elif config.presumes_stop(group):
-        lease = compute_lease_timing(config.timing)
-        allowance_ns = config.timing.stop_allowance_ns
-        delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
-        findings.note(line, "unfenced-delay", group=name, delay=delay, allowance=format_time(allowance_ns))
     if group.guard is GuardMode.OFF and group.can_be_gated:
         findings.warning(line, "guard-off", group=name)
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from hbcore.admin.check import drbd, members
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
+from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.check.preflight import get_local_node_name, location_sort_key, run_preflight
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
@@ -20,6 +21,8 @@ _SEVERITY_ORDER = (Severity.ERROR, Severity.WARNING, Severity.NOTE)
 
 def check_path(path: Path, node: str = "") -> list[Problem]:
     """Return the problems of a configuration directory or of one of its files, by severity and then by location.
+
+    The outcome of a power loss for each group comes last.
 
     Args:
         path: The directory or file.
@@ -48,7 +51,7 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
             from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
             problems += check_alert_targets(targets, config_dir)
-    return sorted(
-        (problem for problem in problems if not path.is_file() or problem.location.file == path.name),
-        key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)),
-    )
+    problems.sort(key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)))
+    if checked.config is not None:
+        problems += list_outcomes(checked.config, check_host=is_local)
+    return [problem for problem in problems if not path.is_file() or problem.location.file == path.name]

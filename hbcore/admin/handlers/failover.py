@@ -189,6 +189,8 @@ class FailoverTest:
         if not unrestored:
             messages.append(make_message("group-test-restored", group=self.title, node=self.origin))
         failures += unrestored
+        if not failures and not any(move.endpoints for move in moves):
+            failures.append(make_message("group-test-inconclusive", group=self.title))
         return ApplyResult(
             changed=True,
             refusal=Message(code=failures[0].code, text=_join_messages(failures)) if failures else None,

@@ -351,7 +351,13 @@ def _choose_all_fail(unit: FailoverUnit, weights: Mapping[CheckDef, int], report
     deciding = [weight for check, weight in weights.items() if check.kind is not CheckKind.LINK] or [*weights.values()]
     if any(deciding) and not all(deciding):
         report.warning(unit.location, "import-mixed-weights", name=unit.name)
-    return AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
+    all_fail = AllFail.STOP if deciding and not any(deciding) else AllFail.KEEP
+    if unit.notify_scripts or any(instance.notify_scripts for instance in unit.instances):
+        used = "FAULT" if all_fail is AllFail.STOP else "BACKUP"
+        for check, weight in weights.items():
+            if (state := "BACKUP" if weight else "FAULT") != used:
+                report.warning(unit.location, "import-check-state", name=check.name, state=state, other=used)
+    return all_fail
 
 
 def _report_stopped_scripts(groups: Sequence[PlannedGroup], report: ImportReport) -> None:

@@ -13,11 +13,13 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from hbcore.admin.check.commands import find_writable_path
-from hbcore.admin.keepalived.syntax import Directive, ImportReport, merge_global_defs, split_words
+from hbcore.admin.keepalived.syntax import Directive, ImportReport, merge_global_defs, split_quoted, split_words
 from hbcore.model.config import SourceLocation
 
 DEFAULT_SCRIPT_USER = "keepalived_script"
 _SHELL_SYNTAX = re.compile(r"[|&;]{1,2}|[0-9&]?[<>].*|`.*|\$\(.*")
+# keepalived passes a command that it cannot execute to /bin/sh. This one works only where that is bash.
+_PORT_CHECK = re.compile(r"[<>] ?/dev/tcp/[\w.:-]+/\w+")
 
 
 class NodeAccess(Enum):
@@ -78,7 +80,9 @@ class ScriptReader:
         if not argv or not argv[0] or not all(word.isprintable() for word in argv):
             self._report.error(directive.location, "import-bad-command", keyword=directive.keyword)
             return ()
-        if any(_SHELL_SYNTAX.fullmatch(word) for word in argv):
+        if _PORT_CHECK.fullmatch(command := " ".join(argv)):
+            return ("/bin/bash", "-c", command)
+        if any(_SHELL_SYNTAX.fullmatch(word) for word in split_quoted(directive.args[0]) or ()):
             self._report.error(directive.location, "import-shell-syntax")
             return ()
         return tuple(argv)

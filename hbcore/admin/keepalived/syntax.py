@@ -180,11 +180,12 @@ def merge_global_defs(root: Directive) -> Directive:
 
 def split_words(text: str) -> list[str] | None:
     """Split text at whitespace, and remove quotes and escapes. Return None if a quote is not closed."""
-    words = _split_raw(text)
+    words = split_quoted(text)
     return None if words is None else [_unquote(word) for word in words]
 
 
-def _split_raw(text: str) -> list[str] | None:
+def split_quoted(text: str) -> list[str] | None:
+    """Like `split_words`, but keep the quotes and escapes."""
     return None if _WORD.sub("", text).strip() else _WORD.findall(text)
 
 
@@ -237,7 +238,7 @@ class _Parser:
             self.is_conditional = True
             is_this_host = condition[2].lower() == self._node.partition(".")[0]
             body = body[condition.end() :] if is_this_host != bool(condition[1]) else ""
-        words = _split_raw(body)
+        words = split_quoted(body)
         if _TEMPLATE.search(re.sub(r'"[^"]*"', "", body)):
             self._report.error(location, "import-template")
         elif _PREPROCESSOR.search(body):

@@ -23,6 +23,7 @@ FORWARDING_METHODS = {"DR": ForwardingMethod.GATE, "NAT": ForwardingMethod.MASQ,
 CHECKERS = ("TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "MISC_CHECK", "PING_CHECK")
 SCHEDULER_FLAGS = ("sh-port", "sh-fallback", "mh-port", "mh-fallback")
 DEFAULT_PERSISTENCE_S = 360
+SCHEDULERS = "rr|wrr|lc|wlc|lblc|lblcr|sh|mh|dh|fo|ovf|sed|nq|twos"  # keepalived.conf(5)
 MAX_PORT = 65535
 
 Options = tuple[tuple[str, str], ...]
@@ -149,7 +150,7 @@ def _read_scheduling(
     if not is_mark and not block.take("protocol"):
         report.warning(block.location, "import-no-protocol")
     yield "protocol", "fwm" if is_mark else protocol or "udp"
-    yield "scheduler", report.read_word(block, "lb_algo", "lvs_sched", default="wlc", pattern="[a-z]+")
+    yield "scheduler", report.read_word(block, "lb_algo", "lvs_sched", default="wlc", pattern=SCHEDULERS)
     if flags := [flag for flag in SCHEDULER_FLAGS if report.read_flag(block, flag)]:
         yield "schedflags", ",".join(flags)
     if report.read_flag(block, "ops") and protocol != "tcp":

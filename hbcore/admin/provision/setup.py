@@ -23,6 +23,7 @@ from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import (
     Host,
     adapt_files,
+    attribute_errors,
     check_compatible,
     check_names_unused,
     describe_subnets,
@@ -317,7 +318,13 @@ def _verify(
         groups = (g for g in config.groups if not options.address or _has_address(g, options.address))
         request = RunFailoverTest(group=next(groups).name)
         base = plan.preview(first.node, first.channel, request).base
-        messages += ProvisionStep(first.node, first.channel, request, base, []).run(on_progress)
+        with attribute_errors(first.node):
+            result = first.channel.apply(request, base, on_progress)
+            messages += result.messages
+            if result.refusal is not None:
+                if result.refusal.code != "group-test-inconclusive":  # a new address may have no service yet
+                    raise ControlError.from_message(result.refusal)
+                messages.append(result.refusal)
     stopped = [
         make_message("setup-group-pending", group=group.display_name, reason=_join_reasons(group))
         for group in status.groups

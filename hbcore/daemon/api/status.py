@@ -407,10 +407,11 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     """True if, by configuration, the group does not fail over automatically when its owner is lost."""
     config = state.config
     owner = owner or state.preferred_node(group)
+    unprotected = bool(group.replicas) and replication.is_unprotected(state, group)
     return (
         group.definition.takeover_delay_ns == MANUAL_TAKEOVER
         or (group.exclusive and config.fence_method(owner) == "manual")
-        or bool(replication.forecast_takeover_blocker(state, group, owner))
+        or bool(replication.forecast_takeover_blocker(config, group.definition, owner, unprotected=unprotected))
     )
 
 

@@ -1,11 +1,11 @@
 """Forecast the effect of nodes losing power: where each group would run, and whether quorum would remain.
 
-A forecast does not change the engine's state.
+A forecast does not change the engine's state. `forecast_from_config` applies the same rules without a running cluster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
 from functools import cache
 
 from msgspec.structs import replace
@@ -14,11 +14,12 @@ from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.policy import health, replication
+from hbcore.engine.policy.constraints import ConstraintIndex, NodeOptions, assign_nodes
 from hbcore.engine.policy.target_placement import Assumptions, find_active_node, find_candidate_blocker, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
-from hbcore.model.config import MANUAL_TAKEOVER, StaleData
-from hbcore.model.timing import WATCHDOG_RESET_NS, unfenced_takeover_ns
+from hbcore.model.config import MANUAL_TAKEOVER, ClusterConfig, GroupDef, StaleData
+from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming, compute_lease_timing, unfenced_takeover_ns
 
 
 def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -51,12 +52,51 @@ def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> Com
         step = _forecast_group(state, group, source, target, survivors, can_elect, now_ns)
         if step := step or _forecast_replica_loss(state, group, source, lost_nodes, can_elect, now_ns):
             forecasts[name] = step
-    steps = _add_prerequisite_waits(state, _hold_back_dependents(state, forecasts, survivors))
+    groups = {name: group.configured for name, group in state.groups.items()}
+    steps = _add_prerequisite_waits(groups, _hold_back_dependents(groups, state.constraint_index, forecasts, survivors))
     warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
     return CommandPlan(command, tuple(steps), warnings, level=0)
 
 
-def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], survivors: list[str]) -> list[PlanStep]:
+def forecast_from_config(config: ClusterConfig, unprotected: Container[str] = ()) -> dict[str, PlanStep]:
+    """Forecast, for each group, the failure of the node on which a healthy cluster starts it.
+
+    Args:
+        config: A valid configuration.
+        unprotected: The groups whose DRBD configuration does not rule out stale data.
+
+    Returns:
+        A step for each group that runs, by name.
+    """
+    groups = {group.name: group for group in config.groups}
+    index = ConstraintIndex.from_groups(config.groups)
+    lease = compute_lease_timing(config.timing)
+    sources = assign_nodes(config.groups, {name: NodeOptions("", group.prefer) for name, group in groups.items()})
+
+    def forecast(group: GroupDef, source: str, target: str) -> PlanStep:
+        if not target or group.follows_leader:
+            return PlanStep("stop", group.name, source, code="plan-awaits-leader" if target else "no-node-left")
+        return _forecast_takeover(
+            config, lease, group, source, target, unprotected=group.name in unprotected, armed=group.exclusive
+        )
+
+    steps: list[PlanStep] = []
+    for lost in dict.fromkeys(filter(None, sources.values())):
+        survivors = [node for node in config.nodes if node != lost]
+        affected = [name for name in groups if sources[name] == lost]
+        options = {
+            name: NodeOptions("" if name in affected else sources[name], tuple(n for n in group.prefer if n != lost))
+            for name, group in groups.items()
+        }
+        targets = assign_nodes(config.groups, options)
+        forecasts = {name: forecast(groups[name], lost, targets[name]) for name in affected}
+        steps += _add_prerequisite_waits(groups, _hold_back_dependents(groups, index, forecasts, survivors))
+    return {step.subject: step for step in steps}
+
+
+def _hold_back_dependents(
+    groups: Mapping[str, GroupDef], index: ConstraintIndex, forecasts: dict[str, PlanStep], survivors: list[str]
+) -> list[PlanStep]:
     """Return the forecasts, corrected for the groups that do not start again until an operator acts.
 
     A group that needs one of them waits as well, or stays on a surviving node. So does a group that would make room.
@@ -73,7 +113,7 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
     while True:
         previous = dict(steps)
         for name, step in previous.items():
-            group = state.groups[name].configured
+            group = groups[name]
             if step.kind != "move":
                 continue
             code = Blocker.AFTER if any(map(is_down, group.starts_after)) else ""
@@ -83,7 +123,7 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
                 if code:
                     steps[name] = PlanStep("blocked", name, step.node, step.to, code=code)
                 continue
-            others = state.constraint_index.gives_way_to.get(name, ())
+            others = index.gives_way_to.get(name, ())
             displacing = [other for _, other in others if other in forecasts and forecasts[other].to == step.node]
             if code or (displacing and not any(is_arriving(other, step.node) for other in displacing)):
                 del steps[name]
@@ -91,13 +131,14 @@ def _hold_back_dependents(state: EngineState, forecasts: dict[str, PlanStep], su
             return list(steps.values())
 
 
-def _add_prerequisite_waits(state: EngineState, steps: list[PlanStep]) -> list[PlanStep]:
+def _add_prerequisite_waits(groups: Mapping[str, GroupDef], steps: list[PlanStep]) -> list[PlanStep]:
     """Return the steps with downtimes that include the wait for the takeover of the groups that each one needs."""
     moves = {step.subject: step for step in steps if step.kind == "move"}
 
     @cache
     def estimate_ns(name: str) -> int:
-        step, group = moves[name], state.groups[name].configured
+        step = moves[name]
+        group = groups[name]
         waits_ns = [estimate_ns(other) for other in (*group.starts_after, *group.runs_with) if other in moves]
         if min([step.outage_ns, *waits_ns]) < 0:
             return -1
@@ -158,28 +199,47 @@ def _forecast_group(
             find_candidate_blocker(state, group, node, now_ns) in FOLLOWER_BLOCKERS for node in survivors
         )
         return PlanStep("stop", group.name, source, code="plan-awaits-leader" if has_follower else "no-node-left")
-    return _forecast_takeover(state, group, source, target)
+    return _forecast_takeover(
+        state.config,
+        state.lease,
+        group.definition,
+        source,
+        target,
+        unprotected=replication.is_unprotected(state, group),
+        armed=_is_watchdog_armed(state, source, group),
+    )
 
 
-def _forecast_takeover(state: EngineState, group: Group, source: str, target: str) -> PlanStep:
-    """Return when, or whether, `target` takes the group over from the lost node `source`."""
-    if blocker := replication.forecast_takeover_blocker(state, group, source):
+def _forecast_takeover(
+    config: ClusterConfig,
+    lease: LeaseTiming,
+    group: GroupDef,
+    source: str,
+    target: str,
+    *,
+    unprotected: bool,
+    armed: bool,
+) -> PlanStep:
+    """Return when, or whether, `target` takes the group over from the lost node `source`.
+
+    `unprotected` is true if DRBD does not rule out stale data, and `armed` if a configured watchdog protects the group.
+    """
+    if blocker := replication.forecast_takeover_blocker(config, group, source, unprotected=unprotected):
         nodes = (("replica_node", target), ("partner_node", source))
         return PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
-    if delay_ns := group.definition.takeover_delay_ns:
+    if delay_ns := group.takeover_delay_ns:
         code = Blocker.TAKEOVER_DELAYED if delay_ns == MANUAL_TAKEOVER else "takeover-after-delay"
         return PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
-    lease = state.lease
-    if not state.needs_off_proof(group):
+    if not (group.exclusive or config.fences_all_groups):
         return PlanStep("move", group.name, source, target, lease.deadtime_ns)
     args = (("node", source),)
-    match state.config.fence_method(source):
+    match config.fence_method(source):
         case "device":
             return PlanStep("move", group.name, source, target, code="after-fencing", args=args)
         case "timeout":
-            wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, state.config.timing.stop_allowance_ns)
+            wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, config.timing.stop_allowance_ns)
             return PlanStep("move", group.name, source, target, wait_ns, "after-probe", args)
-        case "watchdog" if _is_watchdog_armed(state, source, group):
+        case "watchdog" if armed:
             wait_ns = lease.deadtime_ns + lease.grace_ns + WATCHDOG_RESET_NS
             return PlanStep("move", group.name, source, target, wait_ns, "after-watchdog", args)
     return PlanStep("blocked", group.name, source, target, code="waits-for-fencing", args=(("previous_owner", source),))

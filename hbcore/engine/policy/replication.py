@@ -21,7 +21,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import replication_rules as rules
 from hbcore.engine.policy.replication_rules import ExclusionStep, ReplicaInputs
 from hbcore.engine.state import EngineState
-from hbcore.model.config import SECOND, StaleData
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, StaleData
 from hbcore.model.effects import OutdateReplica
 from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
@@ -226,13 +226,13 @@ def is_unprotected(state: EngineState, group: Group) -> bool:
     return bool(states) and any(_is_probed(report) and not report.replicas_protected for report in reports)
 
 
-def forecast_takeover_blocker(state: EngineState, group: Group, lost_node: str) -> str:
+def forecast_takeover_blocker(config: ClusterConfig, group: GroupDef, lost_node: str, *, unprotected: bool) -> str:
     """Return the blocker that would keep the group from being taken over if `lost_node` lost power, or ""."""
-    if not group.replicas or group.definition.stale_data is StaleData.ALLOW:
+    if not group.drbd_resources or group.stale_data is StaleData.ALLOW:
         return ""
-    if is_unprotected(state, group):
+    if unprotected:
         return Blocker.REPLICA_UNCONFIRMED
-    return "" if state.config.has_power_fencing(lost_node) else Blocker.REPLICA_PEER_UNFENCED
+    return "" if config.has_power_fencing(lost_node) else Blocker.REPLICA_PEER_UNFENCED
 
 
 def would_suspend_io(state: EngineState, group: Group, primary: str, secondary: str, now_ns: int) -> bool:

@@ -262,8 +262,8 @@ TIMING = {
     "virtual IP at once: use deadtime {min_deadtime} or more",
     "deadtime-lease-fast": "deadtime {deadtime} with keepalive {keepalive} is unsafe without real-time scheduling: "
     "use deadtime {min_deadtime} or more, or remove the timers and set `profile: fast` in hbcore.yaml",
-    "deadtime-slow": "failover is slow: it starts {deadtime} after the last heartbeat. Remove keepalive, warntime and "
-    "deadtime to use the default of {default}",
+    "deadtime-slow": "the deadtime of {deadtime} slows down failover. Remove keepalive, warntime and deadtime to use "
+    "the default of {default}",
     "timing-duplicate": "{option} is already set in {location}: remove one of the two",
     "profile-conflict": "profile {profile} (keepalive {keepalive}, deadtime {deadtime}) conflicts with {timers}: "
     "remove either the timers or the profile",
@@ -271,8 +271,22 @@ TIMING = {
     "{deadtime}, preferably twice that",
     "node-not-fenced": "{node} has no fence device, so the cluster cannot make sure that it is off before taking over "
     "its exclusive groups. Add one with `hbctl fence add {node}`",
-    "unfenced-delay": "{group} has no fencing, so failover from an unreachable node waits {delay}. This is safe only "
-    "if the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
+    "power-loss-timed": "if {node} loses power, {to} starts {group} after about {delay}",
+    "power-loss-unfenced": "if {node} loses power, {to} starts {group} after about {delay}. Without fencing, the group "
+    "must be able to stop within {allowance} (`stop_allowance`)",
+    "power-loss-fenced": "if {node} loses power, {to} starts {group} once the fence device confirms that {node} is off",
+    "power-loss-leader": "if the leader loses power, {group} is down until its service elects a new one",
+    "power-loss-no-node": "if {node} loses power, {group} stays down: no other node can run it",
+    "power-loss-delayed": "if {node} loses power, {group} stays down for at least {delay} (`failover` in hbcore.yaml)",
+    "power-loss-manual": "if {node} loses power, {group} stays down until you run `hbctl group start {group}`",
+    "power-loss-dependent": "if {node} loses power, {group} stays down until the groups that it depends on run again",
+    "power-loss-confirm": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. For "
+    "automatic failover, add a fence device or a watchdog",
+    "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
+    "Automatic failover needs a power fence device, or `stale_data: allow`, which can lose writes",
+    "power-loss-drbd-unprotected": "if {node} loses power, {group} stays down until you run `hbctl drbd promote "
+    "{group}` on {to}. Automatic failover needs DRBD's fencing settings and a power fence device, or `stale_data: "
+    "allow`, which can lose writes",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
     "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
     "the fence devices need",

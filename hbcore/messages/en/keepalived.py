@@ -156,6 +156,8 @@ PROBLEMS = {
     "group has one failback setting: the most restrictive one on {node} is used",
     "import-mixed-weights": "{name} has checks with and without a weight. If one without a weight fails on all nodes, "
     "keepalived releases the address, but hbcored keeps it; `all_fail: stop` would release it for any check",
+    "import-check-state": "if check {name} fails, keepalived runs the notify scripts for {state}, but hbcored those "
+    "for {other}, because `all_fail` applies to all checks of a group",
     "import-check-spreads": "check {name} will also run on {node}, where keepalived does not use it",
     "import-check-timers": "check {name} has other settings on {node}; those of {other} are used on all nodes",
     "import-twin": "assuming that {node} has the same settings, with priority {priority} instead of {other} for "

@@ -165,6 +165,7 @@ MESSAGES: dict[str, str] = {
     "group-test-served": "{group} on {node}: downtime about {seconds} s; {client} connected to {endpoints}.",
     "group-test-moved": "{group} on {node}: downtime about {seconds} s; client access was not tested.",
     "group-test-restored": "{group} is back on {node}.",
+    "group-test-inconclusive": "The test is inconclusive: {group} moved, but no port was reached.",
     "group-test-move-failed": "{group} did not move to {node}: {reason}",
     "group-test-no-effect": "The command did not take effect.",
     "group-test-no-answer": "{client} cannot connect to {endpoints} on {node}. Check the firewall of {node}, the "

@@ -124,7 +124,7 @@ def test_interrupted_client_leaves_the_test_to_finish(c: Cluster) -> None:
 
 @pytest.mark.slow
 def test_failed_start_ends_the_test_of_a_group_without_an_address(c: Cluster) -> None:
-    report = run_test(c, "worker")
+    report = run_test(c, "worker", error="group-test-inconclusive")
     assert [move["client"] for move in report["moves"]] == [None] * 3
     c.run(report["route"][0], "touch", "/run/broken")
     report = run_test(c, "worker", error="group-test-move-failed")

@@ -11,6 +11,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.model.config import Problem
 from tests.support.paths import ROOT
@@ -39,7 +40,9 @@ def format_findings(problems: tuple[Problem, ...]) -> list[str]:
 
 def check_config(name: str, target: Path) -> list[str]:
     """Copy a configuration to `target` and return its findings, without checking this host's scripts and devices."""
-    return format_findings(run_preflight(copy_config(name, target), check_host=False).problems)
+    checked = run_preflight(copy_config(name, target), check_host=False)
+    outcomes = list_outcomes(checked.config, check_host=False) if checked.config else []
+    return format_findings((*checked.problems, *outcomes))
 
 
 if __name__ == "__main__":

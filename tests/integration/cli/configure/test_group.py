@@ -49,10 +49,10 @@ def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
         findings = json.loads(hbctl_ok(place, *args, "--json"))["findings"][""]
         return [item["code"] for item in findings if item["severity"] == "note"]
 
-    assert change("group", "add", "192.168.100.110", "--name", "shop") == []
+    assert change("group", "add", "192.168.100.110", "--name", "shop") == ["power-loss-timed"]
     assert "group-exclusivity" in change("group", "edit", "shop", "--exclusive", "true")
-    assert change("group", "edit", "shop", "--name", "store") == []
-    assert change("config", "set", "deadtime", "4s") == ["unfenced-delay"]  # which depends on it
+    assert change("group", "edit", "shop", "--name", "store") == ["power-loss-unfenced"]
+    assert "power-loss-unfenced" in change("config", "set", "deadtime", "4s")  # which depends on it
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")

@@ -560,3 +560,20 @@ def test_tracked_process_is_translated_only_if_its_name_identifies_it(
         assert [check.target for check in outcome.group.checks] == [command]
     else:
         assert outcome.errors == [("import-process-name", 2)]
+
+
+@pytest.mark.parametrize("command", ["</dev/tcp/127.0.0.1/80", "/bin/bash -c '</dev/tcp/127.0.0.1/80'"])
+def test_port_check_is_run_by_bash(run: Importer, command: str) -> None:
+    (check,) = run(script(command=command) + instance("track_script { ok }")).group.checks
+    assert shlex.split(check.target) == ["/bin/bash", "-c", "</dev/tcp/127.0.0.1/80"]
+
+
+def test_unknown_scheduler_is_an_error(run: Importer) -> None:
+    service = "virtual_server 10.0.0.100 80 {\nlb_algo loadbalance\nprotocol TCP\nreal_server 10.0.0.1 80 {\n}\n}\n"
+    assert run(service + instance()).errors == [("import-bad-value", 2)]
+
+
+@pytest.mark.parametrize(("weight", "differs"), [(0, False), (-20, True)])
+def test_check_that_will_run_other_notify_scripts_is_reported(run: Importer, weight: int, differs: bool) -> None:
+    text = script(weight=weight) + instance("track_script { ok }", "track_interface { eth1 }", "notify_fault /bin/true")
+    assert ("import-check-state" in run(text).codes) is differs

@@ -136,3 +136,9 @@ def test_host_problems_are_reported(tmp_path: Path) -> None:
 )
 def test_file_system_must_match_its_drbd_resource(tmp_path: Path, resources: str, codes: list[str]) -> None:
     assert list_codes(write(tmp_path, f"node1 {resources}\n", "logfile /srv/log/ha-log\n")) == codes
+
+
+@pytest.mark.parametrize(("fstype", "warns"), [("etx4", True), ("ext4", False), ("wekafs", False)])
+def test_mistyped_file_system_is_reported_away_from_a_node(tmp_path: Path, fstype: str, warns: bool) -> None:
+    directory = write(tmp_path, f"node1 drbddisk::r0 Filesystem::/dev/drbd0::/srv::{fstype}\n")
+    assert ("mount-fstype-near" in [p.code for p in run_preflight(directory, check_host=False).problems]) is warns

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.operator.what_if import forecast_from_config
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.engine.majority import MajoritySim
@@ -78,6 +79,7 @@ def test_forecast_names_what_a_takeover_waits_for(config: ClusterConfig, kind: s
     sim = MajoritySim(config)
     ((step_kind, _, target, step_code),) = step_summaries(forecast(sim, "node1"))
     assert (step_kind, target, step_code) == (kind, "node2", code)
+    assert tuple(forecast_from_config(config).values()) == forecast(sim, "node1").steps
 
 
 def test_forecast_stops_a_group_that_has_no_eligible_node() -> None:
