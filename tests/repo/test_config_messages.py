@@ -10,6 +10,7 @@ import string
 from collections.abc import Iterator
 
 import hbcore.messages
+from hbcore.admin.check.outcomes import OUTCOMES
 from hbcore.config.lvs import ldirectord
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.messages.en.config import MESSAGES
@@ -21,6 +22,8 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     **{ignored.code: {"option"} for ignored in ha_cf_directives.IGNORED.values()},
     **{code: {"option"} for code in ha_cf_directives.REJECTED.values()},
     **{code: set() for code in (*ldirectord.IGNORED.values(), *ldirectord.UNSUPPORTED_SERVICES.values())},
+    **{code: {"group", "node", "to", "delay", "allowance"} for _, code in OUTCOMES.values()},
+    "deadtime-slow": {"deadtime", "default"},
     "unsupported-stonith-agent": {"option", "type", "agent"},
     "unsupported-stonith-manual": {"option", "type"},
     "unsupported-stonith-unsafe": {"option", "type"},
