@@ -16,7 +16,7 @@ from textual.command import CommandPalette
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError, UnknownHostKey
+from hbcore.api.client.public import ControlError, UnknownHostKey, describe_restriction
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Role
@@ -333,6 +333,12 @@ class HbApp(BaseApp):
         action = next((action for action in self.list_offered_actions() if key in self.get_keys(action)), None)
         if action is not None:
             self.perform(action)
+            return
+        for hidden in (*self.view.ACTIONS, *self.global_actions):
+            is_meant = hidden.mutates and key in self.get_keys(hidden) and hidden.applies_to_selection(self)
+            if is_meant and (refusal := describe_restriction(hidden.requires)):
+                self.notify(refusal.text, severity="warning", markup=False)
+                return
 
     def action_perform(self, action_id: str) -> None:
         """Run an action by its ID if it is offered, as for a link in a toast."""

@@ -47,7 +47,8 @@ class UiAction(Struct, frozen=True):
         section: The heading under which the help lists it.
         kinds: The kinds of selected row to which it applies, such as "node"; empty if it needs no selection.
         mutates: Whether it changes the cluster. It is then disabled for a viewer, in history and while disconnected.
-        requires: The backend capability (see `StatusSource.supports`) without which it is not offered; "" for none.
+        requires: Its hbctl command, or a query (see `StatusSource.supports`). It is hidden if the backend lacks that.
+            An action that `mutates` must name its command.
         footer: Its position in the footer; 0 omits it there.
         when: Returns whether it is offered now, for example to show either "Standby" or "Online".
         blocker: Returns the reason why it is disabled now, or None if it is enabled.
@@ -83,12 +84,11 @@ class UiAction(Struct, frozen=True):
 
     def is_offered(self, app: BaseApp) -> bool:
         """True if the action applies to the backend and the current selection, even if it is disabled."""
-        model = app.model
-        return (
-            (not self.kinds or model.selection.partition(":")[0] in self.kinds)
-            and (not self.requires or model.live_source.supports(self.requires))
-            and (self.when is None or self.when(app))
-        )
+        return app.model.live_source.supports(self.requires) and self.applies_to_selection(app)
+
+    def applies_to_selection(self, app: BaseApp) -> bool:
+        is_selected = not self.kinds or app.model.selection.partition(":")[0] in self.kinds
+        return is_selected and (self.when is None or self.when(app))
 
     def find_blocker(self, app: BaseApp) -> str | None:
         """Return the reason why an offered action is disabled now, or None if it is enabled."""

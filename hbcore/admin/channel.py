@@ -17,6 +17,7 @@ from hbcore.api.client.changes import apply_and_follow, build_apply_params, gene
 from hbcore.api.client.connection import ApiClient, connect
 from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.command_support import require_command
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
@@ -101,8 +102,8 @@ class RemoteChannel:
         self._connection = contextlib.AsyncExitStack()
         self._client: ApiClient | None = None
 
-    def open(self) -> None:
-        self._runner.run(self._get_client())
+    def open(self) -> ApiClient:
+        return self._runner.run(self._get_client())
 
     def close(self) -> None:
         with self._runner:
@@ -157,6 +158,7 @@ def open_channel(
     config_dir: str | None = None,
     local_only: bool = False,
     host_key_prompt: HostKeyPrompt | None = None,
+    command: str = "",
 ) -> Iterator[AdminChannel]:
     """Yield a channel to a host. An SSH target, like this host, needs no running daemon.
 
@@ -165,13 +167,19 @@ def open_channel(
         config_dir: The configuration directory on that host; None for its default.
         local_only: As in `AdminContext`.
         host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
+        command: An hbctl command that the host's backend must have, if any.
 
     Raises:
         ControlError: The connection failed or was refused.
     """
     if target is None:
-        yield LocalChannel(dispatch.build_context(config_dir, local_only=local_only))
+        context = dispatch.build_context(config_dir, local_only=local_only)
+        if command:
+            require_command(command, context.engine)
+        yield LocalChannel(context)
         return
     with contextlib.closing(RemoteChannel(target, config_dir or "", local_only, host_key_prompt)) as channel:
-        channel.open()
+        client = channel.open()
+        if not config_dir:  # a directory holds the files of hbcored, whatever manages the host
+            client.require_command(command)
         yield channel

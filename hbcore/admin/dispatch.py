@@ -16,6 +16,7 @@ from typing import Any, TypeVar, cast
 import msgspec
 
 from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
+from hbcore.api.command_support import HBCORED, PACEMAKER, require_command
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.migration import BeginMigration
@@ -56,6 +57,10 @@ class AdminContext(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
     command: str = ""
     is_confirmed: bool = False
+
+    @property
+    def engine(self) -> str:
+        return PACEMAKER if self.is_pacemaker else HBCORED
 
     @property
     def store(self) -> VersionStore:
@@ -119,13 +124,13 @@ class ChangePlan(msgspec.Struct, frozen=True):
 @functools.singledispatch
 def plan_change(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     """Plan a change on a host that hbcored manages. Handlers register with this function."""
-    raise ControlError("only-pacemaker", option=f"hbctl {request.COMMAND}")
+    raise ControlError("command-unsupported", command=type(request).__name__)
 
 
 @functools.singledispatch
 def plan_pacemaker_change(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     """Plan a change on a host that Pacemaker manages. A handler that suits both backends registers with both."""
-    raise ControlError("pcmk-unsupported-command")
+    raise ControlError("command-unsupported", command=type(request).__name__)
 
 
 @functools.singledispatch
@@ -136,6 +141,7 @@ def answer_query(request: QueryRequest[Any], context: AdminContext) -> Any:
 
 def run_query(request: QueryRequest[T], context: AdminContext) -> T:
     """Answer a query. Raises ControlError if it is invalid or fails."""
+    _require_support(request, context)
     with _convert_os_errors():
         return cast(T, answer_query(_load_handler(request), context))
 
@@ -180,7 +186,12 @@ def _plan(request: ChangeRequest, context: AdminContext) -> ChangePlan:
     context = msgspec.structs.replace(context, command=request.format_command(), reason=sanitize_reason(context.reason))
     with _convert_os_errors():
         _check_no_migration(request, context)
+        _require_support(request, context)
         return (plan_pacemaker_change if context.is_pacemaker else plan_change)(request, context)
+
+
+def _require_support(request: AdminRequest, context: AdminContext) -> None:
+    require_command(request.COMMAND.partition(" --")[0], context.engine)
 
 
 def _check_no_migration(request: ChangeRequest, context: AdminContext) -> None:

@@ -31,7 +31,15 @@ from hbcore.api.sanitize import MalformedMessageError, decode_envelope, sanitize
 from hbcore.api.schema.agents import AgentDetails, AgentParams, AgentsParams
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Role
 from hbcore.api.schema.changes import ApplyParams, JobParams, JobStatus, QueryParams, RequestParams
-from hbcore.api.schema.protocol import API_VERSION, HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
+from hbcore.api.schema.protocol import (
+    API_VERSION,
+    BackendCapabilities,
+    HelloParams,
+    RpcError,
+    RpcRequest,
+    RpcResponse,
+    ServerHello,
+)
 from hbcore.paths import get_config_dir, get_runtime_dir
 
 AGENT_TIMEOUT_S = 23.0  # below hbcore.pacemaker.backend.AGENT_TIMEOUT_S
@@ -89,7 +97,15 @@ def _handle_call(call: RpcRequest, role: Role) -> Any:
 
 
 def _build_hello(role: Role) -> ServerHello:
-    return ServerHello(product="hbcore", version=__version__, api=API_VERSION, role=role, node=os.uname().nodename)
+    capabilities = BackendCapabilities(engine=dispatch.build_context(None, local_only=False).engine, verbs=[])
+    return ServerHello(
+        product="hbcore",
+        version=__version__,
+        api=API_VERSION,
+        role=role,
+        node=os.uname().nodename,
+        capabilities=capabilities,
+    )
 
 
 def _send_error(writer: BinaryIO, call_id: int | None, error: ControlError) -> None:

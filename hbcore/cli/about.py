@@ -15,7 +15,7 @@ def show_help(invocation: Invocation, words: tuple[str, ...]) -> int:
     path, rest = tree.split_command(words)
     if rest and path not in tree.COMMANDS:
         raise tree.UnknownCommandError(path, rest)
-    page = tree.load_path(path).describe()
+    page = tree.load_path(path).describe_for(invocation)
     if invocation.json:
         print_json(page._asdict())
     else:

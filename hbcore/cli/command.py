@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from hbcore.api.command_support import describe_restriction
 from hbcore.duration import parse_duration_ns
 from hbcore.messages import CATALOG, format_message
 from hbcore.messages.time_format import format_duration_option
@@ -64,11 +65,13 @@ class Invocation:
 
     Attributes:
         tool: The name under which hbctl was invoked, for messages and for the actor recorded in events.
+        command: The path of the command. It is refused on connecting to a backend that lacks it.
         config: The configuration directory that was named, or None for the default.
         timeout_s: How long to wait for a command's effect, or None for the command's default.
     """
 
     tool: str = "hbctl"
+    command: str = ""
     json: bool = False
     host: str | None = None
     socket: str | None = None
@@ -123,6 +126,7 @@ class Invocation:
 
         async def run() -> T:
             async with connect(self.target, tool=self.tool, host_key_prompt=get_host_key_prompt()) as client:
+                client.require_command(self.command)
                 return await job(client)
 
         return self.run_until_interrupted(run())
@@ -132,7 +136,11 @@ class Invocation:
         from hbcore.api.client.connection import query_node
         from hbcore.cli.prompts import get_host_key_prompt
 
-        query = query_node(request, self.target, tool=self.tool, host_key_prompt=get_host_key_prompt())
+        async def run(client: ApiClient) -> T:
+            client.require_command(self.command)
+            return await request(client)
+
+        query = query_node(run, self.target, tool=self.tool, host_key_prompt=get_host_key_prompt())
         return self.run_until_interrupted(query)
 
     @staticmethod
@@ -167,6 +175,7 @@ class Invocation:
             self.parse_host(host) if host else self.target,
             config_dir=None if host else self.config,
             local_only=self.local,
+            command="" if host else self.command,
             host_key_prompt=get_host_key_prompt(),
         )
 
@@ -219,12 +228,10 @@ class HbctlCommand(TranslatedHelp, click.Command):
     Attributes:
         path: Its place in the tree, such as "group move".
         example_code: The message code of its examples, if the catalog has it.
-        pacemaker_only: It works only on a Pacemaker cluster.
     """
 
     path = ""
     example_code = ""
-    pacemaker_only = False
 
     def describe(self) -> HelpPage:
         """Return the command's help in the current language."""
@@ -243,8 +250,8 @@ class HbctlCommand(TranslatedHelp, click.Command):
 
         options = [param for param in self.params if type(param) is HbctlOption]
         description = self.help or ""
-        if self.pacemaker_only:
-            description += f"\n\n{format_message('help-pacemaker-only')}"
+        if not isinstance(self, click.Group) and (restriction := describe_restriction(self.path)):
+            description += f"\n\n{restriction.text}"
         return HelpPage(
             usage=" ".join(["hbctl", *self.path.split(), *self.collect_usage_pieces(ctx)]),
             description=description,
@@ -255,15 +262,20 @@ class HbctlCommand(TranslatedHelp, click.Command):
             examples=format_message(self.example_code).splitlines() if self.example_code in CATALOG else [],
         )
 
+    def describe_for(self, invocation: Invocation) -> HelpPage:
+        """Like `describe`, without the commands that the target is known to lack."""
+        return self.describe()
+
     def get_help(self, ctx: click.Context) -> str:
         from hbcore.cli.help_page import format_page
 
-        return format_page(self.describe())
+        return format_page(self.describe_for(ctx.ensure_object(Invocation)))
 
     def invoke(self, ctx: click.Context) -> Any:
         invocation = ctx.ensure_object(Invocation)
         if invocation.host and invocation.socket:
             raise click.UsageError(format_message("usage-socket-or-host"), ctx)
+        invocation.command = self.path
         assert self.callback is not None, "a command is made from a function"
         return ctx.invoke(self.callback, invocation, **ctx.params)
 

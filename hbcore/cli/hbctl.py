@@ -35,6 +35,8 @@ from hbcore.messages import format_message, i18n
 _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
 _EXIT_NAGIOS_UNKNOWN = 3
 _GC_THRESHOLD = 100_000  # new objects between collections
+# The package scripts run these on Pacemaker hosts too, and must learn that there is no hbcored.
+_DAEMON_COMMANDS = ("cluster stop", "system reload")
 
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
@@ -64,7 +66,6 @@ EXIT_CODES = {
     "no-daemon": EXIT_NO_DAEMON,
     "no-remote-daemon": EXIT_NO_DAEMON,
     "pcmk-stopped": EXIT_NO_DAEMON,
-    "service-is-pacemaker": EXIT_NO_DAEMON,
     "pcmk-not-permitted": EXIT_NOT_PERMITTED,
     "no-response": EXIT_NO_DAEMON,
     "not-permitted": EXIT_NOT_PERMITTED,
@@ -150,6 +151,8 @@ def _report_error(invocation: Invocation, error: ControlError) -> int:
         print_json({"error": error.message})
     else:
         print_notice(f"{invocation.tool}: {error}")
+    if error.code == "command-needs-hbcored" and invocation.command in _DAEMON_COMMANDS:
+        return EXIT_NO_DAEMON
     return EXIT_CODES.get(error.code, EXIT_FAILURE)
 
 

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 import click
 
 from hbcore import __version__
-from hbcore.cli.command import CONNECTION_OPTIONS, JSON, HbctlCommand, HbctlOption
+from hbcore.api.command_support import HBCORED, PACEMAKER, is_supported
+from hbcore.cli.command import CONNECTION_OPTIONS, JSON, HbctlCommand, HbctlOption, Invocation
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
 
@@ -137,7 +138,6 @@ COMMANDS = {
     "replay": "diagnose.replay:replay",
 }
 HIDDEN = ("stdio", "replay")
-PACEMAKER_ONLY = ("group ban", "group promote")
 
 # The sections of `hbctl --help`, by the message code of their title.
 SECTIONS = {
@@ -252,8 +252,24 @@ class CommandGroup(HbctlCommand, click.Group):
             notes=[see_also] if self.path else [format_message("help-exit-codes"), see_also],
         )
 
+    def describe_for(self, invocation: Invocation) -> HelpPage:
+        from hbcore.api.client.pacemaker_launcher import is_pacemaker_host, is_pacemaker_running
+
+        page = self.describe()
+        offered = [(title, [row for row in rows if self._offers(row[0], PACEMAKER)]) for title, rows in page.commands]
+        if offered == page.commands or invocation.host or invocation.socket:
+            return page
+        if not (is_pacemaker_running() and is_pacemaker_host()):  # a workstation may merely have it installed
+            return page
+        return page._replace(commands=offered, notes=[format_message("help-hbcored-hidden"), *page.notes])
+
+    def _offers(self, name: str, engine: str) -> bool:
+        """True if a backend has the command `name` of this group, or any command below it."""
+        prefix = f"{self.path} {name} ".lstrip()
+        return any(is_supported(path, engine) for path in COMMANDS if f"{path} ".startswith(prefix))
+
     def _split_by_backend(self, names: Sequence[str]) -> dict[str, tuple[str, ...]]:
-        pacemaker = tuple(name for name in names if f"{self.path} {name}" in PACEMAKER_ONLY)
+        pacemaker = tuple(name for name in names if not self._offers(name, HBCORED))
         common = tuple(name for name in names if name not in pacemaker)
         return {"heading-commands": common, "heading-pacemaker-commands": pacemaker}
 
@@ -283,6 +299,5 @@ def _name_command(command: HbctlCommand, path: str) -> None:
     command.path = path
     command.name = path.rpartition(" ")[2] or "hbctl"
     command.hidden = path in HIDDEN
-    command.pacemaker_only = path in PACEMAKER_ONLY
     command.help_code = f"help-{code}"
     command.example_code = f"example-{code}"

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from hbcore import low_priority_argv
 from hbcore.api.analysis.outages import add_measured_downtime
+from hbcore.api.command_support import PACEMAKER, list_verbs
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
@@ -90,10 +91,9 @@ REQUEST_TIMEOUT_S = 170.0  # below hbcore.api.client.connection.REQUEST_TIMEOUT_
 RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends within the client's PLAN_TIMEOUT_S
 
 ABILITIES = BackendCapabilities(
-    engine="pacemaker",
-    verbs=list(planner.VERBS),
+    engine=PACEMAKER,
+    verbs=list_verbs(PACEMAKER),
     scopes=["all"],
-    edits=["add", "edit", "delete", "disable"],
     queries=["fence-agents"],
     options=["prefer", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
 )
@@ -213,7 +213,7 @@ class PacemakerBackend:
         if isinstance(params, JobParams):
             return JobLogs(get_runtime_dir()).read(params.job_id, params.offset)
         if method not in REQUEST_METHODS:  # the others replicate the files of hbcored
-            raise ControlError("pcmk-unsupported-command")
+            raise ControlError("command-unsupported", command=method)
         return await _call_worker(method, params)
 
     async def plan_action(self, action: Action) -> ActionPlan:

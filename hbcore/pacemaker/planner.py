@@ -22,6 +22,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.action_commands import format_action
+from hbcore.api.command_support import PACEMAKER, check_verb
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.plan_digest import add_digest
 from hbcore.api.schema.actions import UNDO_VERB, Action, ActionPlan, PlannedEffect
@@ -51,24 +52,6 @@ MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may c
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
 DEFAULT_STOP_REASON = "node availability"  # what the scheduler also says of a stop that an operator has asked for
 SAME_EXPIRY_S = 60.0  # a move with a duration that is repeated within this time changes nothing
-VERBS = (
-    "standby",
-    "online",
-    "takeover",
-    "maintenance-on",
-    "maintenance-off",
-    "group-move",
-    "group-promote",
-    "group-ban",
-    "group-unpin",
-    "group-stop",
-    "group-start",
-    "group-restart",
-    "cleanup",
-    "fence",
-    UNDO_VERB,
-    "if-off",
-)
 TOOL_FAILURES = ("pcmk-tool-timeout", "pcmk-temp-file-failed")  # these are errors, not refusals of an action
 WHAT_IF_VERB = "if-off"  # predicts the result of a node failure; never executed
 # Without a node, crm_resource would ban the resource from its current node.
@@ -109,8 +92,8 @@ class CrmCommandPlan(Struct, frozen=True):
     moves: Sequence[Action] = ()
 
 
-def build_command(action: Action, now: Observation) -> CrmCommand | None:
-    """Return the Pacemaker command for an action, or None if there is none.
+def build_command(action: Action, now: Observation) -> CrmCommand:
+    """Return the Pacemaker command for a supported action.
 
     See crm_resource(8), crm_attribute(8) and stonith_admin(8).
     """
@@ -170,7 +153,7 @@ def build_command(action: Action, now: Observation) -> CrmCommand | None:
             edit=lambda cib: undo.restore_settings(cib, decode_record(action.undo_id).changes, now),
         ),
     }
-    return commands.get(action.verb)
+    return commands[action.verb]
 
 
 def _end_node_mode(node: str, name: str, argv: list[str], now: Observation) -> CrmCommand:
@@ -224,11 +207,13 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     status = now.status
     if action.verb == WHAT_IF_VERB:
         return CrmCommandPlan(await _plan_node_loss([action.node or "", *action.also], now), CrmCommand())
-    command = build_command(action, now)
     level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
     plan = ActionPlan(action=action.verb, command="", effects=[], warnings=[], refusal=None, level=level)
-    if command is None or action.scope != "all":
-        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand())
+    if refusal := check_verb(action.verb, PACEMAKER):
+        return CrmCommandPlan(replace(plan, refusal=refusal), CrmCommand())
+    command = build_command(action, now)
+    if action.scope != "all":
+        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-scope", scope=action.scope)), command)
     if now.snapshot.get_property(MIGRATION_PROPERTY) == MIGRATION_PASSIVE:
         return CrmCommandPlan(replace(plan, refusal=make_message("migration-in-progress")), command)
     if (refusal := _check_names(action, status) or _check_preconditions(action, now)) is not None:

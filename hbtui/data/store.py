@@ -13,7 +13,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.client.public import PeerStatus, merge_statuses
+from hbcore.api.client.public import PeerStatus, is_supported, merge_statuses
 from hbcore.api.schema.base import Role
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.protocol import BackendCapabilities
@@ -99,7 +99,7 @@ class StatusSource(Struct):
         return self.phase == "lost" and self.error_code in ("host-key-untrusted", "host-key-refused")
 
     def supports(self, capability: str) -> bool:
-        """True if the cluster's backend supports an action, edit or query, named as in `BackendCapabilities`.
+        """True if the cluster's backend has an hbctl command, or one of `BackendCapabilities.queries`.
 
         Also True if the capabilities are not known yet, or if `capability` is "".
         """
@@ -107,7 +107,8 @@ class StatusSource(Struct):
         return (
             not capability
             or capabilities is None
-            or capability in (*capabilities.verbs, *capabilities.edits, *capabilities.queries)
+            or capability in capabilities.queries
+            or is_supported(capability, capabilities.engine)
         )
 
     def has_option(self, option: str) -> bool:

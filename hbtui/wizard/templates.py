@@ -75,7 +75,7 @@ TEMPLATES = (
         "Database on DRBD",
         "Virtual IP, existing DRBD volume, database",
         ("address", "drbd", "disk", "database"),
-        "drbd-promote",
+        "drbd promote",
         demo_blocker="tui-demo-no-drbd",
     ),
     GroupTemplate(
@@ -122,7 +122,7 @@ TEMPLATES = (
     ),
     CUSTOM,
     GroupTemplate(
-        "clone", "Clone", "A service on every node, or with a primary", ("service",), "group-promote", {"clone": "yes"}
+        "clone", "Clone", "A service on every node, or with a primary", ("service",), "group promote", {"clone": "yes"}
     ),
     GroupTemplate("fence", "Fence device", "Powers off a failed node", ("service",), "fence-agents"),
 )

@@ -90,8 +90,8 @@ def open_recovery(app: BaseApp) -> None:
 ACTIONS = (
     UiAction("group.drbd_promote", "P", "Promote stale data", confirm_promotion,
              "Start the group on a DRBD replica that may lack writes", "groups", GROUP, mutates=True,
-             requires="drbd-promote", footer=1, when=is_promotion_offered, blocker=find_promotion_blocker),
+             requires="drbd promote", footer=1, when=is_promotion_offered, blocker=find_promotion_blocker),
     UiAction("group.drbd_recover", "V", "Resolve split brain", open_recovery,
-             "Compare the DRBD copies, and discard one", "groups", GROUP, mutates=True, requires="drbd-promote",
+             "Compare the DRBD copies, and discard one", "groups", GROUP, mutates=True, requires="drbd recover",
              footer=1, when=has_split_brain, blocker=lambda app: app.model.find_admin_blocker()),
 )  # fmt: skip

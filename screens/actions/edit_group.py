@@ -65,15 +65,15 @@ def find_removal_blocker(app: BaseApp) -> str | None:
 
 ACTIONS = (
     UiAction("group.add", "a", "Add group", add_group, "Create a new resource group with the wizard", "groups",
-             mutates=True, requires="add", footer=6, when=lambda app: app.view.ID == "overview",
+             mutates=True, requires="group add", footer=6, when=lambda app: app.view.ID == "overview",
              blocker=find_addition_blocker),
     UiAction("group.edit", "e", "Edit", edit_group, "Edit the group's resources, checks and policy", "groups",
-             ("group", "resource"), mutates=True, requires="edit", footer=4),
+             ("group", "resource"), mutates=True, requires="group edit", footer=4),
     UiAction("group.check", "h", "Health check", partial(edit_group, at_check=True),
              "Add or edit an HTTP, TCP or command health check", "groups", ("group", "resource"), mutates=True,
-             requires="edit", footer=8, when=lambda app: app.model.live_source.has_option("check")),
+             requires="group check", footer=8),
     UiAction("group.remove", "delete", "Remove", remove_group, "Stop the group and remove it", "groups",
-             ("group",), mutates=True, requires="delete", footer=9),
+             ("group",), mutates=True, requires="group remove", footer=9),
     UiAction("resource.remove", "delete", "Remove", remove_resource, "Stop the resource and remove it from its group",
-             "groups", ("resource",), mutates=True, requires="edit", footer=9, blocker=find_removal_blocker),
+             "groups", ("resource",), mutates=True, requires="resource remove", footer=9, blocker=find_removal_blocker),
 )  # fmt: skip

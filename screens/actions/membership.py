@@ -55,30 +55,27 @@ def remove_node(app: BaseApp) -> None:
     app.push_screen(FormDialog(title, [field], build_request))
 
 
-def find_backend_blocker(app: BaseApp) -> str | None:
-    return format_message("tui-node-pacemaker") if app.model.is_pacemaker else None
-
-
 def find_add_blocker(app: BaseApp) -> str | None:
     is_demo = app.shown_demo is not None
-    return find_backend_blocker(app) or (format_message("tui-node-demo") if is_demo else None)
+    return format_message("tui-node-demo") if is_demo else None
 
 
 def find_remove_blocker(app: BaseApp) -> str | None:
     node = app.model.selected_node()
     if node is not None and node.contact in ("self", "two-way", "one-way"):
-        return find_backend_blocker(app) or format_message("tui-node-running", node=node.name)
-    return find_backend_blocker(app)
+        return format_message("tui-node-running", node=node.name)
+    return None
 
 
 ACTIONS = (
     UiAction("node.add", "n", "Add node", open_new_node, "Check a host, and make it a node of the cluster", "nodes",
-             mutates=True, blocker=find_add_blocker),
+             mutates=True, requires="node add", blocker=find_add_blocker),
     UiAction("node.remove", "delete", "Remove node", remove_node, "Remove a stopped node from the cluster", "nodes",
-             NODE, mutates=True, blocker=find_remove_blocker),
+             NODE, mutates=True, requires="node remove", blocker=find_remove_blocker),
     UiAction("node.replace", "", "Replace node", replace_node, "Replace a stopped node with a new host", "nodes", NODE,
-             mutates=True, blocker=lambda app: find_add_blocker(app) or find_remove_blocker(app)),
+             mutates=True, requires="node replace",
+             blocker=lambda app: find_add_blocker(app) or find_remove_blocker(app)),
     UiAction("node.cancel", "", "Cancel node change",
              lambda app: app.confirm(CancelNodeChange(), _("Cancel node change")),
-             "Revert an interrupted change of the node list", "nodes", mutates=True, blocker=find_backend_blocker),
+             "Revert an interrupted change of the node list", "nodes", mutates=True, requires="node cancel"),
 )  # fmt: skip

@@ -35,8 +35,8 @@ def confirm_toggle(app: BaseApp) -> None:
 
 ACTIONS = (
     UiAction("resource.disable", "d", "Disable", confirm_toggle, "Run the group without this resource",
-             "groups", ("resource",), mutates=True, requires="disable",
+             "groups", ("resource",), mutates=True, requires="resource disable",
              when=lambda app: not is_disabled(app), blocker=find_disable_blocker),
     UiAction("resource.enable", "d", "Enable", confirm_toggle, "Start the disabled resource again",
-             "groups", ("resource",), mutates=True, requires="disable", footer=1, when=is_disabled),
+             "groups", ("resource",), mutates=True, requires="resource enable", footer=1, when=is_disabled),
 )  # fmt: skip

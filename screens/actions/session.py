@@ -85,6 +85,7 @@ def undo(app: BaseApp) -> None:
 
 ACTIONS = (
     UiAction("ui.undo", "u", "Undo", undo, "Revert this session's last change", "cluster", mutates=True,
+             requires="undo",
              blocker=lambda app: None if app.model.log.last_undoable else format_message("tui-undo-nothing")),
     UiAction("ui.alarm", "exclamation_mark", "Alarms", lambda app: app.open_page(AlarmsPage(app.model)),
              "Incidents, each node's view, and recovery options", "cluster", footer=95,

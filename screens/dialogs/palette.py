@@ -14,6 +14,7 @@ from typing import Any, cast
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content, Span
 
+from hbcore.api.client.public import VERB_COMMANDS
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
@@ -45,7 +46,7 @@ def iter_commands(app: BaseApp, query: str = "") -> Iterator[PaletteEntry]:
         return
     if model.read_only_reason() is None:
         for name, action in _iter_actions(status, query):
-            if model.source.supports(action.verb):
+            if model.source.supports(VERB_COMMANDS[action.verb]):
                 yield name, _("shows the plan first"), partial(app.confirm, action)
     for node in status.nodes:
         yield f"{_('node')} {node.name}", _("go to"), partial(app.show_object, f"node:{node.name}")

@@ -47,11 +47,11 @@ class AlarmsPage(InputView, TableDetailView):
     ACTIONS = (
         UiAction("alarms.acknowledge", "a", "Acknowledge", lambda app: _get_page(app).ask_for_comment(everything=False),
                  "Record that you have seen the incident; it stays active", "cluster", ("incident",), mutates=True,
-                 requires="acknowledge", footer=1, blocker=_find_acknowledge_blocker),
+                 requires="alert ack", footer=1, blocker=_find_acknowledge_blocker),
         UiAction("alarms.acknowledge_all", "plus", "Acknowledge all",
                  lambda app: _get_page(app).ask_for_comment(everything=True),
                  "Record that you have seen all incidents; they stay active", "cluster", mutates=True,
-                 requires="acknowledge", footer=2, when=lambda app: len(_get_page(app).unacknowledged) > 1),
+                 requires="alert ack", footer=2, when=lambda app: len(_get_page(app).unacknowledged) > 1),
         UiAction("alarms.recover", "enter", "Preview", lambda app: _get_page(app).choose_option(),
                  "Preview the recovery option", "cluster", ("option",), footer=1,
                  when=lambda app: _get_page(app).find_option_target() is not None),

@@ -24,7 +24,7 @@ def clear_override(app: BaseApp) -> None:
 class OverridesPage(TableView):
     ACTIONS = (
         UiAction("override.clear", "c,enter", "Clear", clear_override, "Overrides: clear the selected one", "cluster",
-                 ("override",), mutates=True, footer=1),
+                 ("override",), mutates=True, requires="group unpin", footer=1),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:

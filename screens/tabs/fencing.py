@@ -30,7 +30,7 @@ def get_tab(app: BaseApp) -> FencingTab:
 
 
 def find_add_blocker(app: BaseApp) -> str | None:
-    return format_message("tui-fencing-pacemaker") if app.model.is_pacemaker else app.model.find_admin_blocker()
+    return app.model.find_admin_blocker()
 
 
 def find_device_blocker(app: BaseApp) -> str | None:
@@ -40,10 +40,6 @@ def find_device_blocker(app: BaseApp) -> str | None:
     if not entry.agent:
         return format_message("tui-fencing-no-device", node=app.model.short_name(entry.node))
     return None if entry.info is not None else get_tab(app).error or format_message("tui-loading")
-
-
-def find_test_blocker(app: BaseApp) -> str | None:
-    return format_message("tui-fencing-pacemaker-test") if app.model.is_pacemaker else find_device_blocker(app)
 
 
 def find_edit_blocker(app: BaseApp) -> str | None:
@@ -66,18 +62,18 @@ class FencingTab(TableDetailView):
     POLL_INTERVAL_S = 0.5  # only compares digests, unless the configuration has changed
     ACTIONS = (
         UiAction("fencing.add", "a", "Add device", lambda app: get_tab(app).add_device(), "Add a fence device",
-                 "configuration", mutates=True, footer=1, blocker=find_add_blocker),
+                 "configuration", mutates=True, requires="fence add", footer=1, blocker=find_add_blocker),
         UiAction("fencing.test", "T", "Test", lambda app: get_tab(app).test_devices(),
                  "Test the node's fence devices; nothing is powered off", "configuration", FENCE,
-                 mutates=True, footer=2, blocker=find_test_blocker),
+                 mutates=True, requires="fence test", footer=2, blocker=find_device_blocker),
         UiAction("fencing.edit", "e", "Edit", lambda app: get_tab(app).edit_device(), "Edit the fence device",
-                 "configuration", FENCE, mutates=True, footer=3, blocker=find_edit_blocker),
+                 "configuration", FENCE, mutates=True, requires="fence add", footer=3, blocker=find_edit_blocker),
         UiAction("fencing.remove", "delete", "Remove", lambda app: get_tab(app).remove_device(),
                  "Remove the fence device", "configuration", FENCE,
-                 mutates=True, footer=4, blocker=find_device_blocker),
+                 mutates=True, requires="fence remove", footer=4, blocker=find_device_blocker),
         UiAction("fencing.fence", "F", "Fence", lambda app: node_actions.confirm_on_node("fence", app),
                  "Fence the node that is selected in the Fencing tab", "configuration", FENCE,
-                 mutates=True, requires="fence", footer=5, blocker=node_actions.find_fence_blocker),
+                 mutates=True, requires="node fence", footer=5, blocker=node_actions.find_fence_blocker),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:

@@ -47,15 +47,16 @@ class LoadBalancerTab(TableView):
     ACTIONS = (
         UiAction("server.drain", "d", "Drain", partial(confirm_on_server, DrainServer),
                  "Send no new connections to the real server", "configuration", SERVER,
-                 mutates=True, footer=1, when=lambda app: not is_drained(app)),
+                 mutates=True, requires="lb drain", footer=1, when=lambda app: not is_drained(app)),
         UiAction("server.restore", "d", "Restore", partial(confirm_on_server, RestoreServer),
                  "Send connections to the real server again", "configuration", SERVER,
-                 mutates=True, footer=1, when=is_drained),
+                 mutates=True, requires="lb restore", footer=1, when=is_drained),
         UiAction("server.add", "a", "Add server", lambda app: app.get_view(LoadBalancerTab).open_add_form(),
                  "Add a real server to the virtual service", "configuration",
-                 mutates=True, footer=2, blocker=find_add_blocker),
+                 mutates=True, requires="lb add", footer=2, blocker=find_add_blocker),
         UiAction("server.remove", "delete", "Remove", partial(confirm_on_server, RemoveServer),
-                 "Remove the real server; this drops its connections", "configuration", SERVER, mutates=True, footer=3),
+                 "Remove the real server; this drops its connections", "configuration", SERVER, mutates=True,
+                 requires="lb remove", footer=3),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:

@@ -18,11 +18,6 @@ from hbtui.widgets.text_pane import TextPane
 from screens.base import BaseApp, UiAction, View
 
 
-def is_editable(app: BaseApp) -> bool:
-    """False with Pacemaker, whose links are in corosync.conf."""
-    return not app.model.is_pacemaker
-
-
 def open_add_form(app: BaseApp) -> None:
     from screens.dialogs.link import build_link_dialog  # not needed for the first screen
 
@@ -56,9 +51,9 @@ class NetworkTab(View):
     """
     ACTIONS = (
         UiAction("link.add", "a", "Add link", open_add_form, "Add a heartbeat link", "configuration",
-                 mutates=True, footer=1, when=is_editable, blocker=lambda app: app.model.find_admin_blocker()),
+                 mutates=True, requires="link add", footer=1, blocker=lambda app: app.model.find_admin_blocker()),
         UiAction("link.remove", "delete", "Remove", remove_link, "Remove the heartbeat link", "configuration",
-                 ("media",), mutates=True, footer=2, when=is_editable, blocker=find_remove_blocker),
+                 ("media",), mutates=True, requires="link remove", footer=2, blocker=find_remove_blocker),
     )  # fmt: skip
 
     def __init__(self, model: AppModel) -> None:
@@ -134,7 +129,7 @@ class NetworkTab(View):
         if (link := self.selected_link) is not None:
             title = format_message("tui-link-title", link=link.title)
             paths = links.list_link_paths(link, status, statuses)
-            if len(links.list_links(status)) == 1 and is_editable(self.app):
+            if len(links.list_links(status)) == 1 and self.model.source.supports("link add"):
                 note = format_message("tui-link-single")
         elif kind == "ping":
             title = format_message("tui-link-ping-title", name=name)

@@ -53,10 +53,6 @@ def _is_in_state(app: BaseApp, state: str) -> bool:
     return (risk := _get_selected(app)) is not None and risk.state == state
 
 
-def _find_backend_blocker(app: BaseApp) -> str | None:
-    return format_message("risk-pacemaker") if app.model.is_pacemaker else None
-
-
 def _find_revoke_blocker(app: BaseApp) -> str | None:
     risk = _get_selected(app)
     return format_message("risk-not-accepted", risk=risk.name) if risk and risk.acceptance is None else None
@@ -77,9 +73,9 @@ class RisksTab(TableDetailView):
             "configuration",
             kinds=("risk",),
             mutates=True,
+            requires="risk accept",
             footer=1,
             when=lambda app: _is_in_state(app, "open"),
-            blocker=_find_backend_blocker,
         ),
         UiAction(
             "risk.edit",
@@ -90,6 +86,7 @@ class RisksTab(TableDetailView):
             "configuration",
             kinds=("risk",),
             mutates=True,
+            requires="risk accept",
             footer=1,
             when=lambda app: _is_in_state(app, "accepted"),
         ),
@@ -102,8 +99,9 @@ class RisksTab(TableDetailView):
             "configuration",
             kinds=("risk",),
             mutates=True,
+            requires="risk revoke",
             footer=2,
-            blocker=lambda app: _find_backend_blocker(app) or _find_revoke_blocker(app),
+            blocker=_find_revoke_blocker,
         ),
     )
 

@@ -1,16 +1,18 @@
-"""Regenerate the end of docs/reference/hbctl.md from the command tree: `python -m tests.tools.hbctl_reference`."""
+"""Regenerate the ends of hbctl's reference and of the Pacemaker guide: `python -m tests.tools.hbctl_reference`."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
 
+from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED
 from hbcore.cli import tree
 from hbcore.cli.help_page import HelpPage, Row
 from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/reference/hbctl.md"
+PACEMAKER_GUIDE = ROOT / "docs/guide/pacemaker.md"
 MARKER = "<!-- The rest of this page is generated: python -m tests.tools.hbctl_reference -->"
 
 
@@ -19,6 +21,17 @@ def render_page() -> str:
     written, marker, _ = PAGE.read_text().partition(MARKER)
     assert marker, f"{PAGE} lacks the line {MARKER}"
     return "\n\n".join([written + marker, *_render_commands(), *_render_other_names()]) + "\n"
+
+
+def render_pacemaker_guide() -> str:
+    """Return the guide, which ends with the table of the commands that require hbcored."""
+    written, marker, _ = PACEMAKER_GUIDE.read_text().partition(MARKER)
+    commands: dict[str, list[str]] = {}  # by alternative
+    for path, support in COMMAND_SUPPORT.items():
+        if support.only == HBCORED:
+            commands.setdefault(support.alternative, []).append(f"`{path}`")
+    rows = ((", ".join(paths), f"`{alternative}`") for alternative, paths in commands.items())
+    return f"{written}{marker}\n\n{_render_table(('Command', 'With Pacemaker, use'), rows)}\n"
 
 
 def _render_commands() -> Iterator[str]:
@@ -93,3 +106,4 @@ def _escape(text: str) -> str:
 
 if __name__ == "__main__":
     PAGE.write_text(render_page())
+    PACEMAKER_GUIDE.write_text(render_pacemaker_guide())

@@ -19,7 +19,6 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.schema.actions import Action, ActionPlan, SettleResult
 from hbcore.api.schema.agents import JournalEntry
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.protocol import BackendCapabilities
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.state.command_log import describe_result
@@ -552,5 +551,3 @@ async def test_only_the_actions_of_the_backend_are_offered() -> None:
         await tui.press("B")
         assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
         await tui.press("escape")
-        get_connection(tui.app.model).capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
-        assert not [name for name, *_ in iter_commands(tui.app, "move") if name.startswith(("takeover", "move"))]

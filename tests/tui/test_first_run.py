@@ -128,4 +128,4 @@ async def test_unicast_removal_asks_for_addresses_and_other_backends_refuse(monk
             patch.setattr(HbApp, "shown_demo", object())
             assert actions["node.add"].find_blocker(app) and not actions["node.cancel"].find_blocker(app)
         get_connection(app.model).capabilities = replace(ABILITIES, engine="pacemaker")
-        assert all(action.find_blocker(app) for action in actions.values())
+        assert not any(action.is_offered(app) for action in actions.values())

@@ -30,6 +30,7 @@ from hbcore.admin.dispatch import (
 )
 from hbcore.admin.groups import cib_settings
 from hbcore.admin.groups.settings import refuse_pacemaker_options
+from hbcore.api.command_support import require_command
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config import (
     ApplyFiles,
@@ -82,7 +83,9 @@ MAX_VERSION_DIGITS = 10
 
 @answer_query.register
 def show_config(request: ShowConfig, context: AdminContext) -> ConfigFiles:
-    if context.is_pacemaker and request == ShowConfig():  # a summary, which cannot be edited or applied
+    if context.is_pacemaker:  # a summary, which cannot be edited or applied
+        if request != ShowConfig():
+            require_command("config save" if request.version is None else "config history", context.engine)
         cib = asyncio.run(snapshot.capture()).cib
         parts = mask_cib_secrets(describe_cib(cib), cib)
         return ConfigFiles(version=None, files={name: "\n".join(lines).encode() for name, lines in parts.items()})
@@ -145,12 +148,12 @@ def list_versions(request: ListVersions, context: AdminContext) -> ConfigHistory
 @answer_query.register
 def check_config(request: CheckConfig, context: AdminContext) -> ConfigCheckReport:
     path = Path(request.path) if request.path else context.config_dir
+    if context.is_pacemaker and not request.path and not (path / "ha.cf").exists():
+        raise ControlError("pcmk-no-files")
     return ConfigCheckReport(path=str(path), findings=list(map(problem_to_api, check_path(path, request.node))))
 
 
 def _read_files(context: AdminContext) -> FileContents:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-unsupported-command")
     with contextlib.suppress(PermissionError):  # only root can complete an interrupted change
         context.store.complete_pending()
     return context.store.read_files()

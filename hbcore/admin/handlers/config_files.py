@@ -19,7 +19,7 @@ from hbcore.admin.change.staging import check_files, choose_file_mode, is_privat
 from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
-from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change, plan_pacemaker_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
 from hbcore.api.schema.base import Message
@@ -86,11 +86,6 @@ def plan_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
         base=compute_files_digest(before),
     )
     return ChangePlan(preview, lambda _: _install(request, directory, before, after))
-
-
-@plan_pacemaker_change.register
-def refuse_install(request: InstallFiles, context: AdminContext) -> ChangePlan:
-    raise ControlError("setup-pacemaker", node=get_local_node_name())
 
 
 def compute_files_digest(files: FileContents) -> str:

@@ -61,8 +61,6 @@ PartRunner = Callable[[ProgressCallback], ApplyResult]
 
 @answer_query.register
 def compare_copies(request: CompareCopies, context: AdminContext) -> CopyComparison:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-unsupported-command")
     status, group = _find_group(request.group)
     if context.local_only:
         return CopyComparison(group=group.display_name, copies=[_examine_this_node(status, group)])

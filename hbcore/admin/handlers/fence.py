@@ -24,7 +24,6 @@ from hbcore.admin.dispatch import (
     ProgressCallback,
     answer_query,
     plan_change,
-    plan_pacemaker_change,
 )
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_absence_note, make_finding
@@ -75,8 +74,6 @@ Entry = dict[str, Any]
 
 @answer_query.register
 def list_devices(request: ListFenceDevices, context: AdminContext) -> FencingInfo:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-use-instead", command="stonith_admin --list-registered")
     config, problems = context.load_draft()
     findings = [problem_to_api(p) for p in problems if p.code.startswith(("unsupported-stonith", "fencing-"))]
     return FencingInfo(
@@ -239,25 +236,11 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
     return _plan_with_protection(editor)
 
 
-@plan_pacemaker_change.register
-def refuse_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
-    agent = request.agent if AGENT_NAME.fullmatch(request.agent) else "AGENT"
-    command = f"hbctl group add stonith:{agent}::pcmk_host_list={request.node}::NAME=VALUE"
-    raise ControlError("pcmk-use-instead", command=command)
-
-
-@plan_pacemaker_change.register
-def refuse_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan:
-    raise ControlError("pcmk-use-instead", command="hbctl group remove DEVICE")
-
-
 # -- Testing -----------------------------------------------------------------------------------------------------------
 
 
 @answer_query.register
 def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[FenceCheck]:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-use-instead", command="stonith_admin --query DEVICE")
     config, _ = context.load_draft()
     node = request.node and name_matching.resolve_name("node", request.node, config.nodes)
     devices = [(device, info) for device, info in _describe_devices(config) if node in ("", device.node)]
@@ -268,8 +251,6 @@ def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[Fen
 
 @answer_query.register
 def check_new_device(request: CheckNewFenceDevice, context: AdminContext) -> list[FenceCheck]:
-    if context.is_pacemaker:
-        raise ControlError("pcmk-use-instead", command="stonith_admin --validate")
     _require_agent_name(request.agent)
     config, _ = context.load_draft()
     node = name_matching.resolve_name("node", request.node, config.nodes, allow_prefix=False)

@@ -25,7 +25,6 @@ from hbcore.admin.install.files import InstallFile
 from hbcore.admin.load_config import load_valid_config, read_committed_files
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.node_facts import ClockReply, NodeFacts
-from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.host import (
     CollectFacts,
     DescribeNode,
@@ -66,8 +65,6 @@ def collect_facts(request: CollectFacts, context: AdminContext) -> NodeFacts:
 
 @answer_query.register
 def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescription:
-    if context.is_pacemaker:
-        raise ControlError("service-is-pacemaker")
     is_running = bool(service.find_pid())
     config = parse_draft({**context.store.read_files(), **read_committed_files(context.config_dir)})
     status = None
@@ -240,10 +237,3 @@ def plan_reload(request: ReloadDaemon, context: AdminContext) -> ChangePlan:
 
     step = make_message("restart-step", node=get_local_node_name())
     return ChangePlan(DraftResult(command=context.command, steps=[step]), apply)
-
-
-@plan_pacemaker_change.register(StartDaemon)
-@plan_pacemaker_change.register(StopDaemon)
-@plan_pacemaker_change.register(ReloadDaemon)
-def refuse_daemon_control(request: ChangeRequest, context: AdminContext) -> ChangePlan:
-    raise ControlError("service-is-pacemaker")

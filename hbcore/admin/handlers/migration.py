@@ -45,6 +45,8 @@ def inspect_migration(request: InspectMigration, context: AdminContext) -> NodeM
     record = storage.read_record()
     retired = storage.read_record(RETIRED_FILE)
     if (known := record or retired) is None:
+        if context.is_pacemaker:
+            raise ControlError("pcmk-already-manages")
         description = run_query(DescribeNode(), context)
     else:
         plan = known.plan

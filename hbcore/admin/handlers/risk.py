@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from hbcore.admin import local_daemon
-from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
+from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_finding
 from hbcore.api.analysis.risks import RISK_NAMES, Risk, list_risks
@@ -60,9 +60,3 @@ def plan_revoke(request: RevokeRiskAcceptance, context: AdminContext) -> ChangeP
         else:
             raise ControlError("risk-unknown", risk=name, names=", ".join(accepted) or "-")
     return editor.plan()
-
-
-@plan_pacemaker_change.register(AcceptRisks)
-@plan_pacemaker_change.register(RevokeRiskAcceptance)
-def refuse_on_pacemaker(request: AcceptRisks | RevokeRiskAcceptance, context: AdminContext) -> ChangePlan:
-    raise ControlError("risk-pacemaker")

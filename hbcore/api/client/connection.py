@@ -28,6 +28,7 @@ from hbcore.api.client.transport import (
     UnixSocketTransport,
     should_reconnect,
 )
+from hbcore.api.command_support import PACEMAKER, require_command
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
@@ -207,7 +208,15 @@ class ApiClient:
     async def wait_settled(self, command_id: int, timeout_s: float = 60.0) -> SettleResult:
         """Wait up to `timeout_s` for an action to finish. `command_id` is the ID that `execute_action` returned."""
         params = SettleParams(command_id=command_id, timeout_s=timeout_s)
-        return await self._call("wait", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
+        capabilities = self.hello.capabilities
+        runs_scheduler = capabilities is not None and capabilities.engine == PACEMAKER  # to complete a move
+        margin_s = PLAN_TIMEOUT_S if runs_scheduler else CALL_TIMEOUT_S
+        return await self._call("wait", params, SettleResult, timeout_s + margin_s)
+
+    def require_command(self, command: str) -> None:
+        """Raise ControlError if the server's backend lacks an hbctl command. "" stands for no particular command."""
+        if command and self.hello.capabilities is not None:
+            require_command(command, self.hello.capabilities.engine)
 
     async def request_exclusion(self, resource: str, token: str) -> str:
         """Ask on behalf of DRBD's fence-peer handler, and return `ExclusionAnswer.result`."""

@@ -48,16 +48,18 @@ def is_pacemaker_host() -> bool:
     """
     if os.environ.get("HBCORE_CONFIG") or not shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin"):
         return False
-    sockets = _list_unix_sockets()
     has_ha_cf = os.path.exists(get_config_dir() / "ha.cf")
     try:
         if is_locked(get_runtime_dir() / LOCK_FILE):
             return False
     except PermissionError:  # the control socket alone proves nothing, because the Pacemaker backend uses it too
-        if has_ha_cf and str(get_runtime_dir() / SOCKET_NAME) in sockets:
+        if has_ha_cf and str(get_runtime_dir() / SOCKET_NAME) in _list_unix_sockets():
             return False
-    is_reachable = any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in sockets)
-    return is_reachable or (os.path.exists(COROSYNC_CONF) and not has_ha_cf)
+    return is_pacemaker_running() or (os.path.exists(COROSYNC_CONF) and not has_ha_cf)
+
+
+def is_pacemaker_running() -> bool:
+    return any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in _list_unix_sockets())
 
 
 def is_service_running() -> bool:

@@ -69,6 +69,7 @@ from hbcore.api.client.ssh import build_remote_command, build_sudo_argv
 from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
+from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
 from hbcore.api.errors import ControlError
 from hbcore.duration import parse_duration_ns
 from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
@@ -83,6 +84,7 @@ __all__ = [
     "RELOAD_TIMEOUT_S",
     "SEVERITIES",
     "SUDO_PREFIX",
+    "VERB_COMMANDS",
     "ApiClient",
     "ClientSession",
     "ClusterPartition",
@@ -120,6 +122,7 @@ __all__ = [
     "connect",
     "count_links",
     "describe_acceptance",
+    "describe_restriction",
     "describe_risk",
     "evaluate_health",
     "fetch_cluster_view",
@@ -147,6 +150,7 @@ __all__ = [
     "get_fencing_state",
     "get_node_state",
     "is_secret_name",
+    "is_supported",
     "list_addresses",
     "list_incidents",
     "list_links",

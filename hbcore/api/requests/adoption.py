@@ -53,6 +53,8 @@ class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True
     `files` also has their secret files, if the change brings new ones.
     """
 
+    COMMAND = "resource add"
+
     files: _Files
     resources: Annotated[list[ResourceRef], Meta(max_length=MAX_ITEMS)]
 

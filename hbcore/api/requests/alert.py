@@ -38,6 +38,8 @@ class AlertRecipient(TextStruct, frozen=True, kw_only=True):
 class ListAlertRecipients(QueryRequest[list[AlertRecipient]], frozen=True, kw_only=True):
     """Return the recipients in the configuration, without contacting them."""
 
+    COMMAND = "alert list"
+
 
 class SendTestAlert(QueryRequest[list[AlertRecipient]], frozen=True, kw_only=True):
     """Send a test alert, and return the result for each recipient and sending node.
@@ -47,6 +49,8 @@ class SendTestAlert(QueryRequest[list[AlertRecipient]], frozen=True, kw_only=Tru
         all_nodes: Send one from every node, instead of only from the node that handles the request.
         url: Send it to this URL instead, which need not be in the configuration yet.
     """
+
+    COMMAND = "alert test"
 
     name: str = ""
     all_nodes: bool = False

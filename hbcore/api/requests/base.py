@@ -23,7 +23,11 @@ class AdminRequest(ApiStruct, frozen=True, kw_only=True, tag_field="type", tag=_
     """Base of all administrative requests. The field "type" names the request: "drain-server" for `DrainServer`.
 
     Unlike other messages, a request with an unknown field is refused: an older node must not ignore part of a change.
+
+    `COMMAND` is the hbctl command that sends it. The request is refused on a backend that lacks this command.
     """
+
+    COMMAND: ClassVar[str] = ""
 
 
 class OptionSet(ApiStruct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -42,11 +46,10 @@ class QueryRequest(AdminRequest, Generic[ResultT], frozen=True, kw_only=True):
 class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
     """A request that changes the configuration or a host.
 
-    `COMMAND` is the hbctl command that sends it, and `ARGUMENTS` are the fields that are its positional arguments.
-    Every other field is the option of the same name.
+    `ARGUMENTS` are the fields that are positional arguments of its command. Every other field is the option of the same
+    name.
     """
 
-    COMMAND: ClassVar[str]
     ARGUMENTS: ClassVar[tuple[str, ...]] = ()
 
     def format_command(self) -> str:

@@ -39,6 +39,8 @@ class ShowConfig(QueryRequest[ConfigFiles], frozen=True, kw_only=True):
         masked: Mask the passwords that are written in the files.
     """
 
+    COMMAND = "config show"
+
     version: VersionNumber | None = None
     masked: bool = True
 
@@ -57,6 +59,8 @@ class ConfigDiff(ApiStruct, frozen=True, kw_only=True):
 
 class DiffConfig(QueryRequest[ConfigDiff], frozen=True, kw_only=True):
     """Return the changes in a version, or by default the latest changes, whether made by hand or with hbctl."""
+
+    COMMAND = "config diff"
 
     version: VersionNumber | None = None
 
@@ -94,6 +98,8 @@ class ConfigHistory(ApiStruct, frozen=True, kw_only=True):
 class ListVersions(QueryRequest[ConfigHistory], frozen=True, kw_only=True):
     """Return the history of the configuration."""
 
+    COMMAND = "config history"
+
 
 class ConfigCheckReport(ApiStruct, frozen=True, kw_only=True):
     """The directory or file that was checked, and its problems: errors first, then warnings, then notes."""
@@ -109,6 +115,8 @@ class CheckConfig(QueryRequest[ConfigCheckReport], frozen=True, kw_only=True):
         path: A configuration directory or one of its files; "" for the host's configuration.
         node: Check as this node; "" for the host itself.
     """
+
+    COMMAND = "config check"
 
     path: str = ""
     node: str = ""
@@ -141,6 +149,8 @@ class ListSettings(QueryRequest[list[SettingInfo]], frozen=True, kw_only=True):
 
     With Pacemaker, return the cluster properties, the resource and operation defaults, and the node attributes.
     """
+
+    COMMAND = "config show"
 
 
 class UndoChange(ChangeRequest, frozen=True, kw_only=True):

@@ -34,6 +34,8 @@ class HostFiles(ApiStruct, frozen=True, kw_only=True):
 class ReadHostFiles(QueryRequest[HostFiles], frozen=True, kw_only=True):
     """Return the host's configuration files, so that they can be installed on another host."""
 
+    COMMAND = "config copy"
+
 
 class InstallFiles(ChangeRequest, frozen=True, kw_only=True):
     """Replace configuration files on this host only, in the given order, and keep a backup of each.

@@ -49,6 +49,8 @@ class ConstraintInfo(ApiStruct, frozen=True, kw_only=True):
 class ListConstraints(QueryRequest[list[ConstraintInfo]], frozen=True, kw_only=True):
     """Return the colocation, anti-colocation and ordering constraints, and with Pacemaker all others too."""
 
+    COMMAND = "constraint list"
+
 
 class AddConstraint(ChangeRequest, frozen=True, kw_only=True):
     """Add a constraint, or give an existing one another `other_role` or `score`.

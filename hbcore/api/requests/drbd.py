@@ -142,6 +142,8 @@ class CompareCopies(QueryRequest[CopyComparison], frozen=True, kw_only=True):
         group: The group's full name.
     """
 
+    COMMAND = "drbd recover"
+
     group: str
 
 

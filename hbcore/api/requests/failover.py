@@ -46,6 +46,8 @@ class ListEndpoints(QueryRequest[list[TcpEndpoint]], frozen=True, kw_only=True):
     The ports of SSH and hbcored are left out, and so are those that the kernel assigns at random.
     """
 
+    COMMAND = "group test"
+
     group: _Group
 
 
@@ -54,6 +56,8 @@ class ProbeEndpoints(QueryRequest[list[TcpEndpoint]], frozen=True, kw_only=True)
 
     It is refused if an address is not a virtual IP of `group`, or if the host has that address itself.
     """
+
+    COMMAND = "group test"
 
     group: _Group
     endpoints: Annotated[list[TcpEndpoint], Meta(max_length=MAX_ENDPOINTS)]

@@ -54,6 +54,8 @@ class FencingInfo(ApiStruct, frozen=True, kw_only=True):
 class ListFenceDevices(QueryRequest[FencingInfo], frozen=True, kw_only=True):
     """Return the fence devices in the configuration, without contacting them."""
 
+    COMMAND = "fence list"
+
 
 class FenceCheck(ApiStruct, frozen=True, kw_only=True):
     """The answer of one fence device to one node.
@@ -78,6 +80,8 @@ class CheckFenceDevices(QueryRequest[list[FenceCheck]], frozen=True, kw_only=Tru
         node: Ask only the devices that fence this node; "" for all devices.
     """
 
+    COMMAND = "fence test"
+
     node: str = ""
 
 
@@ -89,6 +93,8 @@ class CheckNewFenceDevice(QueryRequest[list[FenceCheck]], frozen=True, kw_only=T
         agent: As in `AddFenceDevice`.
         params: As in `AddFenceDevice`.
     """
+
+    COMMAND = "fence test"
 
     node: str
     agent: str
@@ -109,6 +115,8 @@ class FenceAgentInfo(ApiStruct, frozen=True, kw_only=True):
 class ListFenceAgents(QueryRequest[list[FenceAgentInfo]], frozen=True, kw_only=True):
     """Return the fence agents that are installed on the responding node, sorted by name."""
 
+    COMMAND = "agent list"
+
 
 class DescribeFenceAgent(QueryRequest[AgentDetails], frozen=True, kw_only=True):
     """Return a fence agent's description, and its parameters for `AddFenceDevice` except for deprecated ones.
@@ -116,6 +124,8 @@ class DescribeFenceAgent(QueryRequest[AgentDetails], frozen=True, kw_only=True):
     Attributes:
         agent: The fence agent, such as "fence_ipmilan".
     """
+
+    COMMAND = "agent show"
 
     agent: str
 

@@ -37,17 +37,25 @@ class NodeDescription(ApiStruct, frozen=True, kw_only=True):
 class DescribeNode(QueryRequest[NodeDescription], frozen=True, kw_only=True):
     """Return the host's node name, the nodes of its cluster and the state of its hbcored."""
 
+    COMMAND = "cluster start"
+
 
 class CollectFacts(QueryRequest[NodeFacts], frozen=True, kw_only=True):
     """Inspect the host and its configuration for `hbctl doctor`. A missing configuration is one of the problems."""
+
+    COMMAND = "doctor"
 
 
 class ReadClock(QueryRequest[ClockReply], frozen=True, kw_only=True):
     """Return the host's wall clock."""
 
+    COMMAND = "doctor"
+
 
 class ListFirewallRules(QueryRequest[dict[str, list[str]]], frozen=True, kw_only=True):
     """Return the shell commands that allow cluster traffic, for "nftables", "iptables", "firewalld" and "ufw"."""
+
+    COMMAND = "system firewall"
 
 
 class ShowServiceFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=True):
@@ -56,6 +64,8 @@ class ShowServiceFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only=True
     Attributes:
         pacemaker: As in `InstallService`.
     """
+
+    COMMAND = "system install service"
 
     pacemaker: bool = False
 

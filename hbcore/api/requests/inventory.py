@@ -9,8 +9,12 @@ from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory
 class ListInventory(QueryRequest[list[NodeInventory]], frozen=True, kw_only=True):
     """List the services and disks of each node that answers. With Pacemaker, that is only the connected node."""
 
+    COMMAND = "group add"
+
 
 class DescribeGroup(QueryRequest[GroupConfigInfo], frozen=True, kw_only=True):
     """Return the definition of `group` as it is written in the configuration."""
+
+    COMMAND = "group edit"
 
     group: str

@@ -104,6 +104,8 @@ class HandoverExport(ApiStruct, frozen=True, kw_only=True):
 class InspectMigration(QueryRequest[NodeMigrationState], frozen=True, kw_only=True):
     """Return how far a migration has got on this node. Requires root."""
 
+    COMMAND = "cluster migrate pacemaker"
+
 
 class ExportHandover(QueryRequest[HandoverExport], frozen=True, kw_only=True):
     """Export the running cluster, and check that Pacemaker would leave its resources where they are. Requires root.
@@ -111,6 +113,8 @@ class ExportHandover(QueryRequest[HandoverExport], frozen=True, kw_only=True):
     Attributes:
         addresses: Each node's addresses on the Corosync links, as NODE=IP[,IP].
     """
+
+    COMMAND = "cluster migrate pacemaker"
 
     addresses: Annotated[list[str], Meta(max_length=256)]
 

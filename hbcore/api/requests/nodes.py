@@ -90,4 +90,6 @@ class NodeDraft(ApiStruct, frozen=True, kw_only=True):
 class DraftNodeChange(QueryRequest[NodeDraft], frozen=True, kw_only=True):
     """Return the configuration that would result from `change`."""
 
+    COMMAND = "node add"
+
     change: NodeRequest

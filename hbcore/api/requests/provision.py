@@ -61,9 +61,13 @@ class HostSurvey(ApiStruct, frozen=True, kw_only=True):
 class SurveyHost(QueryRequest[HostSurvey], frozen=True, kw_only=True):
     """Describe the host."""
 
+    COMMAND = "doctor"  # `cluster setup` must be able to ask a Pacemaker host too
+
 
 class InspectDraft(QueryRequest[NodeFacts], frozen=True, kw_only=True):
     """Return the facts that `hbctl doctor` would collect after `InstallFiles` with these `files`."""
+
+    COMMAND = "cluster setup"
 
     files: Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]
 
@@ -78,6 +82,8 @@ class ProbeHeartbeats(QueryRequest[list[str]], frozen=True, kw_only=True):
         sources: The addresses to wait for. If there are none, the port is not bound.
     """
 
+    COMMAND = "cluster setup"
+
     token: Annotated[str, Meta(min_length=8, max_length=64)]
     port: Annotated[int, Meta(ge=1, le=65535)]
     targets: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
@@ -87,12 +93,16 @@ class ProbeHeartbeats(QueryRequest[list[str]], frozen=True, kw_only=True):
 class ProbeAddress(QueryRequest[list[str]], frozen=True, kw_only=True):
     """Return the MAC addresses of the other hosts that answer ARP or NDP for `ip` on the interface `device`."""
 
+    COMMAND = "cluster setup"
+
     ip: Annotated[str, Meta(max_length=45)]
     device: Annotated[str, Meta(max_length=15)]
 
 
 class ReadStatus(QueryRequest[ClusterStatus], frozen=True, kw_only=True):
     """Return the status from the host's daemon."""
+
+    COMMAND = "cluster setup"
 
 
 class KeepalivedFiles(ApiStruct, frozen=True, kw_only=True):
@@ -109,5 +119,7 @@ class KeepalivedFiles(ApiStruct, frozen=True, kw_only=True):
 
 class ReadKeepalivedFiles(QueryRequest[KeepalivedFiles], frozen=True, kw_only=True):
     """Return the keepalived configuration at `path`. It is refused if `enable_script_security` disables a script."""
+
+    COMMAND = "config import"
 
     path: Annotated[str, Meta(pattern=r"\A/", max_length=4096)]

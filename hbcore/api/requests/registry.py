@@ -36,7 +36,7 @@ def load_request_types() -> Mapping[str, type[AdminRequest]]:
             if not isinstance(value, type) or value.__module__ != module.__name__ or name.startswith("_"):
                 continue
             if (issubclass(value, QueryRequest) and value is not QueryRequest) or (
-                issubclass(value, ChangeRequest) and hasattr(value, "COMMAND")
+                issubclass(value, ChangeRequest) and value.COMMAND
             ):
                 tag = str(value.__struct_config__.tag)
                 assert found.setdefault(tag, value) is value, f"two requests have the type {tag}"

@@ -67,5 +67,7 @@ class ReplayRecordings(QueryRequest[list[ReplayResult]], frozen=True, kw_only=Tr
         since: The Unix time from which to report decisions, and to select the node's own recordings.
     """
 
+    COMMAND = "replay"
+
     file: Annotated[str, Meta(max_length=4096)] = ""
     since: float = 0.0

@@ -19,5 +19,7 @@ class CollectPacemakerFiles(QueryRequest[dict[str, bytes]], frozen=True, kw_only
         until: The Unix time up to which to read it.
     """
 
+    COMMAND = "report"
+
     since: Annotated[float, Meta(ge=-1e11, le=1e11)]
     until: Annotated[float, Meta(ge=-1e11, le=1e11)]

@@ -18,10 +18,8 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
     """The features that the cluster software supports. A client should offer only these.
 
     Attributes:
-        engine: "hbcore" or "pacemaker".
+        engine: "hbcore" or "pacemaker". It determines which administrative requests are supported.
         verbs: The supported values of `Action.verb`.
-        edits: The supported changes to the configuration of groups: "add", "edit", "delete", and "disable" for a
-            resource.
         queries: The supported optional queries: the methods "full-status", "output", "checks", "directors" and
             "history", and "fence-agents" for `AgentsParams.fencing`.
         scopes: The supported values of `Action.scope`.
@@ -30,7 +28,6 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
 
     engine: str
     verbs: list[str]
-    edits: list[str] = []
     queries: list[str] = []
     scopes: list[str] = msgspec.field(default_factory=lambda: ["all", "local", "foreign", "failback"])
     options: list[str] = msgspec.field(default_factory=lambda: ["prefer", "name", "note"])

@@ -51,10 +51,13 @@ async def _ask_daemon(resource: str) -> str:
     while True:
         try:
             async with connect(tool="hbctl drbd fence-peer") as client:
+                client.require_command("drbd fence-peer")
                 while (result := await client.request_exclusion(resource, token)) == "pending":
                     deadline = None
                 return result
         except ControlError as error:
+            if error.code == "command-needs-hbcored":
+                raise
             if deadline is None:
                 deadline = time.monotonic() + DAEMON_TIMEOUT_S
                 _log(format_message("fence-peer-retrying", name=resource, reason=error.text))

@@ -20,6 +20,7 @@ from hbcore.agents.output import OutputStore
 from hbcore.api.action_commands import format_action
 from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
+from hbcore.api.command_support import HBCORED, check_verb, list_verbs
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.plan_digest import add_digest, refuse_if_different
 from hbcore.api.schema.actions import (
@@ -76,16 +77,14 @@ FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERV
 MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
 NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
-ENGINE_VERBS = tuple(verb.value for verb in planner.PLANNERS)
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP)
 FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
 ABILITIES = BackendCapabilities(
-    engine="hbcore",
-    verbs=[*ENGINE_VERBS, ACKNOWLEDGE],
-    edits=["add", "edit", "delete", "disable"],
+    engine=HBCORED,
+    verbs=list_verbs(HBCORED),
     queries=["full-status", "output", "checks", "directors", "history"],
     options=[
         "prefer",
@@ -402,8 +401,8 @@ class DaemonBackend:
     def _to_command(self, action: Action) -> Command | Message:
         """Return the engine command for an action, or a message that explains why the action is invalid."""
         config = self._engine.state.config
-        if action.verb not in ENGINE_VERBS:
-            return make_message("unknown-verb", verb=action.verb, known=", ".join(ENGINE_VERBS))
+        if refusal := check_verb(action.verb, HBCORED):
+            return refusal
         command = Command(
             CommandVerb(action.verb),
             action.node or "",

@@ -53,6 +53,9 @@ MESSAGES: dict[str, str] = {
     "too-many-requests": "The limit of {max} concurrent requests is reached. Wait for one to finish.",
     "line-too-long": "A message exceeded {max} bytes.",
     "bad-request": "Invalid request: {error}.",
+    "command-needs-hbcored": "`hbctl {command}` requires hbcored. With Pacemaker, use `{alternative}`.",
+    "command-needs-pacemaker": "`hbctl {command}` requires Pacemaker. With hbcored, use `{alternative}`.",
+    "command-unsupported": "This cluster does not support the request `{command}`.",
     "no-such-method": "Unknown method {method}.",
     "bad-params": "Invalid parameters for {method}: {error}.",
     # Connecting to a node

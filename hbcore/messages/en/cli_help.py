@@ -42,7 +42,7 @@ MESSAGES: dict[str, str] = {
     "heading-pacemaker-options": "Options for Pacemaker only",
     "heading-shared-options": "Common options",
     "heading-examples": "Examples",
-    "help-pacemaker-only": "This command is for Pacemaker clusters only.",
+    "help-hbcored-hidden": "Pacemaker manages this host, so the commands that require hbcored are not listed.",
     "option-required": "{text} (required)",
     # Usage errors
     "usage-error": "{reason}",

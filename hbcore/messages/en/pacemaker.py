@@ -114,8 +114,9 @@ MESSAGES: dict[str, str] = {
     "logs.",
     "pcmk-report-no-attachments": "The CIB, corosync.conf and the logs are missing: {reason}",
     # Operator commands
-    "pcmk-unsupported-command": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
-    "pcmk-use-instead": "This command is not supported with Pacemaker. Use `{command}` instead.",
+    "pcmk-no-files": "Pacemaker manages this host, and there is no ha.cf to check. Use `crm_verify --live-check`.",
+    "pcmk-already-manages": "Pacemaker already manages this host.",
+    "pcmk-scope": "The scope {scope} requires hbcored. With Pacemaker, use `hbctl group move GROUP NODE`.",
     "pcmk-undo": "the earlier overrides are restored",
     "pcmk-undo-changed": "The change cannot be undone, because the configuration has changed since.",
     "pcmk-undo-not-archived": "The earlier configuration is no longer in {path}. Try another node.",

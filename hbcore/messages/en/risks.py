@@ -64,7 +64,6 @@ MESSAGES: dict[str, str] = {
     "risk-not-present": "the cluster has no risk {risk} (current risks: {names})",
     "risk-unknown": "unknown risk {risk} (accepted risks: {names})",
     "risk-not-accepted": "{risk} is not accepted",
-    "risk-pacemaker": "Acceptances are stored in hbcore.yaml, which a Pacemaker cluster does not have.",
     # hbctl risk
     "help-risk": "Show and accept what the cluster is not protected against.",
     "help-risk-list": "List the failures that the cluster is not protected against. Each risk has an explanation and "

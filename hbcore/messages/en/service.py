@@ -46,7 +46,6 @@ MESSAGES: dict[str, str] = {
     "running can crash systemd. If you need it, repeat this command between `hbctl cluster stop` and `hbctl cluster "
     "start`.",
     "service-command-failed": "`{command}` failed: {error}",
-    "service-is-pacemaker": "Pacemaker manages this host, so it has no hbcored. Use `pcs cluster` or `crm cluster`.",
     "start-step": "Start hbcored on {node}",
     "start-step-enable": "Enable hbcored at boot on {node}",
     "start-done": "hbcored is running on {node}.",

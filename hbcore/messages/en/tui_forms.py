@@ -51,8 +51,6 @@ MESSAGES: dict[str, str] = {
     "tui-fencing-off": "leave it off",
     "tui-fencing-pacemaker": "With Pacemaker, a fence device is a resource. Add one in the Overview with a stonith "
     "agent, or run `hbctl group add stonith:AGENT`.",
-    "tui-fencing-pacemaker-test": "Pacemaker monitors its fence devices itself. To query one, run "
-    "`stonith_admin --query DEVICE`.",
     # Network
     "tui-link-matrix": "Heartbeats received from",
     "tui-link-title": "Link {link}",

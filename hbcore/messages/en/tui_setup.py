@@ -60,7 +60,6 @@ MESSAGES: dict[str, str] = {
     "tui-node-remove-title": "Remove {node}",
     "tui-node-verify": "wait until the new node has joined",
     "tui-node-interrupted": "interrupted; add the node again to continue",
-    "tui-node-pacemaker": "Change the nodes of a Pacemaker cluster with pcs or crmsh.",
     "tui-node-demo": "The demo has no SSH and no spare host. For more nodes, run `hbtui --demo --nodes N`.",
     "tui-node-running": "{node} is still running. Shut it down, or run `hbctl cluster stop` on it.",
     "tui-import-source": "hbtui translates the keepalived.conf of every node, and shows the result first. keepalived "

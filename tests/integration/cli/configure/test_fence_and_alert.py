@@ -264,7 +264,7 @@ def test_pacemaker_refuses_fence_requests_and_names_the_missing_service(
         RemoveFenceDevice(node="node1"),
     ):
         refusal = dispatch.preview_change(request, context).refusal
-        assert refusal is not None and refusal.code == "pcmk-use-instead"
+        assert refusal is not None and refusal.code == "command-needs-hbcored"
     for change_request in (AddAlertRecipient(name="ops", url=b"http://a/"), RemoveAlertRecipient(name="ops")):
         (findings,) = dispatch.preview_change(change_request, context).findings.values()
         assert "pcmk-service-missing" in [finding.code for finding in findings]

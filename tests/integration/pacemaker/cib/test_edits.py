@@ -199,4 +199,4 @@ def test_setting_succeeds_only_if_its_preview_comes_true(tmp_path: Path, monkeyp
 
 
 def test_configuration_history_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert FileCluster(tmp_path, monkeypatch).refuse("config history") == "pcmk-unsupported-command"
+    assert FileCluster(tmp_path, monkeypatch).refuse("config history") == "command-needs-hbcored"

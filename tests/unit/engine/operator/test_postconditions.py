@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.command_support import HBCORED, is_supported
 from hbcore.cli import tree
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
@@ -45,7 +46,7 @@ def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> 
     section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
     changing = {path for path in tree.COMMANDS if any(p.name == "dry_run" for p in tree.load_command(path).params)}
-    changing -= {*HOST_ONLY, *tree.PACEMAKER_ONLY, *tree.HIDDEN}
+    changing -= {*HOST_ONLY, *tree.HIDDEN, *(path for path in changing if not is_supported(path, HBCORED))}
     assert "group move" in changing
     assert {name for name in changing if f"`{name}`" not in first_column} == set()
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.command_support import COMMAND_SUPPORT, HBCORED
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory, ResourceConfigInfo, ServiceInfo
 from hbcore.api.schema.replication import ConfigFinding
-from hbcore.daemon.api.backend import ABILITIES
-from hbcore.pacemaker.backend import ABILITIES as PACEMAKER_ABILITIES
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
@@ -86,7 +85,7 @@ def test_device_follows_the_drbd_resource_unless_another_one_was_entered() -> No
 
 
 def test_drbd_template_is_offered_only_by_hbcored() -> None:
-    assert TEMPLATES_BY_NAME["drbd"].requires in set(ABILITIES.verbs) - set(PACEMAKER_ABILITIES.verbs)
+    assert COMMAND_SUPPORT[TEMPLATES_BY_NAME["drbd"].requires].only == HBCORED
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,255 @@
+"""On real Pacemaker, each declared command and TUI action works, or is hidden and refused with its alternative.
+
+The tests share one pair of nodes, and the last one powers a node off.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from hbcore.api.command_support import COMMAND_SUPPORT, PACEMAKER, is_supported
+from hbcore.cli import tree
+from hbtui.widgets.live_table import LiveTable
+from screens.app import HbApp
+from screens.base import UiAction
+from screens.dialogs.confirm import ConfirmDialog
+from screens.tabs.configuration import ConfigurationTab
+from tests.support.cluster.harness import VIP, Cluster, RunResult
+from tests.support.cluster.pacemaker import (
+    BOOT_COMMAND,
+    REQUIREMENTS,
+    START_TIMEOUT_S,
+    crm_mon,
+    online_nodes,
+    status,
+    website_owner,
+)
+from tests.support.cluster.queries import until
+from tests.support.pacemaker.file_cluster import locate_resource, parse_xml
+from tests.support.paths import ROOT
+from tests.support.tui.memory_cluster import FakeCluster, healthy_status
+from tests.support.tui.pilot import WIDE, TuiDriver
+
+pytestmark = [*REQUIREMENTS, pytest.mark.slow, pytest.mark.timeout(1800)]
+
+RECORDING = ROOT / "tests/data/incidents/cable-pulled/node1-1.gz"
+KEEPALIVED_CONF = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}/24\n}}\n}}\n"
+WEBHOOK = """from http.server import *
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+HTTPServer(("127.0.0.1", 8099), Handler).serve_forever()"""
+
+SETUP = (
+    "group add ocf:pacemaker:Stateful --name data --clone promotable",
+    "group add ocf:pacemaker:Dummy ocf:heartbeat:Dummy --name app",
+    "constraint add app starts-after data",
+    "alert add ops --url-file /tmp/url",
+)
+# These must succeed, in this order. A command reports success only once its postcondition holds.
+WORKING = (
+    "status", "events", "health", "doctor", "report", "metrics", "help", "version", "stdio",
+    "node list", "node show node2", "group list", "group show app", "resource list", "resource show website-ip",
+    "resource logs website-ip", "constraint list", "alert list", "alert test", "risk list", "link list", "config show",
+    "config schema", "agent list Stateful", "agent show ocf:pacemaker:Dummy", "simulate node-loss node2",
+    "standby node2", "online node2", "maintenance on", "maintenance off", "group test website",
+    "group promote data node2", "group move app node2", "group ban app node2", "group unpin app", "group stop app",
+    "group start app", "group restart app", "group cleanup app", "group edit app --prefer node1",
+    "resource edit app-dummy fake=1", "resource disable app-dummy", "resource enable app-dummy",
+    "resource restart app-dummy", "resource cleanup app-dummy", "resource remove app-dummy",
+    "resource add app ocf:pacemaker:Dummy",
+    "constraint remove app starts-after data", "group remove app", "alert remove ops", "config set batch-limit 20",
+    "config init /tmp/new --peer node2 --address 192.168.100.150/24", "config check /tmp/new",
+    "config export pacemaker --config /tmp/new --output /tmp/exported",
+    "config import keepalived node1=/tmp/keepalived.conf --peer node2 --output /tmp/imported",
+    "system install service --pacemaker --prefix /tmp/root", "system install compat --prefix /tmp/root",
+    "system install monitoring --prefix /tmp/root", "system remove-gates --dry-run",
+    "lb setup-real-server 192.168.100.151 --dry-run", f"replay {RECORDING}",
+)  # fmt: skip
+TESTED_SEPARATELY = ("takeover", "undo", "node fence", "fence confirm", "cluster migrate pacemaker")
+# The arguments of the refused commands that need some.
+ARGUMENTS = {
+    "node add": "node3", "node remove": "node2", "node replace": "node2 node3",
+    "group check": "website --tcp 80", "resource check": "website-httpd --tcp 80", "fence add": "node2 fence_lab",
+    "fence remove": "node2", "risk accept": "no-fencing --reason test", "risk revoke": "no-fencing",
+    "link add": "bcast eth0", "link remove": "bcast eth0", "config save": "/tmp/saved", "config rollback": "1",
+    "lb add": "10.0.0.1:80", "lb remove": "10.0.0.1:80", "lb drain": "10.0.0.1:80", "lb restore": "10.0.0.1:80",
+    "drbd promote": "website", "drbd recover": "website",
+}  # fmt: skip
+REFUSED = [path for path in COMMAND_SUPPORT if not is_supported(path, PACEMAKER)]
+
+
+def hbctl(c: Cluster, line: str) -> RunResult:
+    words = shlex.split(line)
+    asks = any("--yes" in param.opts for param in tree.load_command(tree.split_command(words)[0]).params)
+    program = ("env", "DRBD_RESOURCE=r0", sys.executable, "-m", "hbcore.cli.hbctl")
+    return c.run("node1", *program, *words, *(["--yes"] if asks else []), timeout=300)
+
+
+def succeed(c: Cluster, line: str) -> str:
+    result = hbctl(c, line)
+    assert result.code == 0, (line, result)
+    return result.out
+
+
+@pytest.fixture(scope="module")
+def c() -> Iterator[Cluster]:
+    with Cluster(command=BOOT_COMMAND, nodes=("node1", "node2")) as lab:
+        lab.start()
+        until(lambda: website_owner(lab) and len(online_nodes(lab)) == 2, 2 * START_TIMEOUT_S, 1)
+        lab.kill("node2", "hbcore")  # only node1's service is used
+        lab.run("node1", "tee", "/tmp/url", stdin="http://127.0.0.1:8099/\n")
+        lab.run("node1", "tee", "/tmp/keepalived.conf", stdin=KEEPALIVED_CONF)
+        lab.run("node1", "sh", "-c", 'setsid "$0" -c "$1" >/dev/null 2>&1 &', sys.executable, WEBHOOK)
+        for line in SETUP:
+            succeed(lab, line)
+        yield lab
+
+
+def test_no_declared_command_is_left_out() -> None:
+    tested = {tree.split_command(line.split())[0] for line in (*SETUP, *WORKING, *TESTED_SEPARATELY)}
+    assert tested == COMMAND_SUPPORT.keys() - set(REFUSED)
+
+
+@pytest.mark.parametrize("path", [path for path in REFUSED if path != "cluster setup"])
+def test_refusal_names_the_alternative(c: Cluster, path: str) -> None:
+    result = hbctl(c, f"{path} {ARGUMENTS.get(path, '')}")
+    assert f"hbctl {path}" in result.err and COMMAND_SUPPORT[path].alternative in result.err, result
+    assert result.code == (3 if path in ("cluster stop", "system reload") else 1)
+
+
+def test_help_omits_the_refused_commands(c: Cluster) -> None:
+    for parent in {path.rpartition(" ")[0] for path in REFUSED}:
+        sections = json.loads(succeed(c, f"help {parent} --json"))["commands"]
+        listed = {f"{parent} {name}" for _, rows in sections for name, _ in rows}
+        assert listed == {f"{parent} {name}" for name in tree.list_children(parent)} - set(REFUSED)
+
+
+def test_doctor_reports_a_configured_hbcored(c: Cluster) -> None:
+    ha_cf = c.directory("node1", "config") / "ha.cf"
+    ha_cf.write_text("node node1 node2\n")
+    result = hbctl(c, "doctor --json")
+    ha_cf.unlink()
+    assert [finding["code"] for finding in json.loads(result.out)] == ["two-managers"]
+
+
+def test_host_can_be_neither_set_up_nor_migrated(c: Cluster) -> None:
+    assert "setup-pacemaker" in hbctl(c, "cluster setup node1 node2 --json").out
+    assert "pcmk-already-manages" in hbctl(c, "cluster migrate pacemaker --json").out
+
+
+def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
+    def locate() -> list[list[str]]:
+        mon = parse_xml(crm_mon(c))
+        primary = locate_resource(mon, "data-stateful", "Promoted")
+        return [locate_resource(mon, "website-httpd"), locate_resource(mon, "app-dummy"), primary]
+
+    before = locate()
+    other = "node1" if before[2] == ["node2"] else "node2"
+    plan = json.loads(succeed(c, f"takeover {other} --json"))["plan"]
+    assert locate() == [[other]] * 3
+    succeed(c, f"undo {plan['undo_id']}")
+    assert locate() == before and "cli-prefer" not in c.run("node1", "cibadmin", "--query").out
+
+
+# -- The TUI -----------------------------------------------------------------------------------------------------------
+
+# These apply only after another command. tests/cluster/terminal uses them, and applies the forms and previews.
+FOLLOW_UP_ACTIONS = {
+    "node.online", "node.maintenance_off", "group.maintenance_off", "group.start", "group.unpin", "resource.enable",
+    "override.clear", "ui.undo",
+}  # fmt: skip
+
+
+async def try_action(tui: TuiDriver, action: UiAction) -> bool:
+    """Open and close an action's preview, form or page, or get its refusal. Return False if it does not apply here."""
+    app = tui.app
+    view = app.view
+    offered = app.list_offered_actions()
+    if not is_supported(action.requires, PACEMAKER):
+        assert action not in offered
+        keys = set(app.get_keys(action)).difference(*map(app.get_keys, offered))
+        if not keys or not action.applies_to_selection(app):
+            return False
+        await tui.press(min(keys))
+        await tui.shows(COMMAND_SUPPORT[action.requires].alternative.partition(":")[0])
+        return True
+    if action not in offered or action.find_blocker(app):
+        return False
+    app.perform(action)
+    if action.id == "alert.test":  # it has no dialog
+        return True
+    await tui.until(lambda: app.screen is not app.dashboard or app.view is not view)
+    is_accepted = True
+    if isinstance(app.screen, ConfirmDialog):
+        preview = (await tui.wait_for_preview()).operation.preview
+        is_accepted = preview is not None and preview.refusal is None
+    app.show_tab(view.ID)
+    await tui.until(lambda: app.screen is app.dashboard and app.view is view)
+    return is_accepted
+
+
+async def try_all_rows(tui: TuiDriver, untried: dict[str, UiAction]) -> None:
+    app = tui.app
+    await tui.until(lambda: any(table.rows for table in app.view.query(LiveTable)))
+    for key in [row.key for table in app.view.query(LiveTable) if table.can_focus for row in table.rows[:12]]:
+        await tui.select(key)
+        for action in (*app.view.ACTIONS, *app.global_actions):
+            if action.id in untried and await try_action(tui, action):
+                del untried[action.id]
+
+
+async def test_tui_actions_open_or_are_hidden_and_refused(c: Cluster) -> None:
+    app = HbApp([c.socket("node1")])
+    untried = {action.id: action for action in app.all_actions if action.requires in COMMAND_SUPPORT}
+    async with app.run_test(size=WIDE, notifications=True) as pilot:
+        tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(c.socket("node1")))  # the fake is not served
+        await tui.until(lambda: app.model.status is not None)
+        await tui.select("group:website")
+        await tui.press("right")
+        for tab in ("overview", "network", "fencing"):
+            app.show_tab(tab)
+            await pilot.pause()
+            await try_all_rows(tui, untried)
+        app.show_tab("configuration")
+        await tui.until(lambda: isinstance(app.view, ConfigurationTab))
+        for section in app.get_view(ConfigurationTab).sections:
+            app.get_view(ConfigurationTab).show_section(section)
+            await try_all_rows(tui, untried)
+        assert {name for name, item in untried.items() if app.model.source.supports(item.requires)} <= FOLLOW_UP_ACTIONS
+
+
+# -- Commands that change the shared cluster ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("line", WORKING, ids=lambda line: " ".join(line.split()[:3]).partition(" /")[0])
+def test_command_succeeds(c: Cluster, line: str) -> None:
+    succeed(c, line)
+
+
+def test_groups_of_a_silent_owner_are_unknown_until_it_is_fenced(c: Cluster) -> None:
+    def read_states() -> tuple[str, str]:
+        current = status(c)
+        return current["nodes"][1]["state"], next(g["state"] for g in current["groups"] if g["name"] == "website")
+
+    succeed(c, "takeover node2")
+    assert {item["node"] for item in status(c)["fence_devices"] if item["checked_at"]} == {"node1", "node2"}
+    # A long token keeps Pacemaker from reacting, while the links fail as quickly as before.
+    timers = "s/version: 2/&\\ntoken: 40000\\nconsensus: 1000\\ninterface {\\nlinknumber: 0\\n"
+    timers += "knet_ping_interval: 500\\nknet_ping_timeout: 2000\\n}/"
+    for node in ("node1", "node2"):
+        c.run(node, "sed", "-i", timers, "/etc/corosync/corosync.conf")
+    assert c.run("node1", "corosync-cfgtool", "-R").code == 0
+    c.power_off("node2")
+    until(lambda: read_states() == ("unknown", "unknown"), START_TIMEOUT_S, 1)
+    until(lambda: read_states() == ("offline", "started"), 3 * START_TIMEOUT_S, 3)
+    succeed(c, "fence confirm node2")
+    succeed(c, "node fence node2")
