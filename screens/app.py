@@ -9,10 +9,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import signal
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from textual.command import CommandPalette
+from textual.notifications import SeverityLevel
 from textual.screen import Screen
 from textual.widgets import Input
 
@@ -41,6 +43,7 @@ from screens.base import BaseApp, UiAction, View
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.palette import PaletteProvider
+from screens.message_row import DialogMessageRow, ShownMessage
 from screens.pages.alarms import AlarmsPage
 from screens.pages.clusters import ClustersPage
 from screens.pages.overrides import OverridesPage
@@ -58,6 +61,8 @@ from screens.welcome import WelcomeScreen
 FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
 IDLE_REPAINT_S = 1.5  # nodes send their status once a second
 SETTINGS_ERROR_TIMEOUT_S = 20.0
+MESSAGE_TIMEOUT_S = 8.0
+MESSAGE_TONES = {"information": "text", "warning": "warn", "error": "bad"}
 TICK_S = 0.25  # the one timer of an idle TUI
 
 TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
@@ -123,6 +128,7 @@ class HbApp(BaseApp):
         self._has_new_data = False  # since the nodes' statuses were last compared
         self._recheck_pending = False
         self._banner_shown = False
+        self._message: ShownMessage | None = None
         for custom_theme in theme.THEMES:
             self.register_theme(custom_theme)
         self.theme = theme.select_theme(no_color)
@@ -178,7 +184,7 @@ class HbApp(BaseApp):
         return self.settings
 
     def apply_settings(self, user_settings: TuiSettings) -> None:
-        """Apply the user's settings immediately, and show a notification for each error in them."""
+        """Apply the user's settings immediately, and report any errors in them."""
         if user_settings.glyphs != self.settings.glyphs:
             self.set_glyphs(choose_glyphs(user_settings.glyphs))
         self.settings, self.model.keymap = user_settings, user_settings.keys
@@ -190,8 +196,8 @@ class HbApp(BaseApp):
             *user_settings.errors,
             *([] if available else [format_message("tui-settings-unknown-theme", name=theme_name)]),
         ]
-        for error in errors:
-            self.notify(error, severity="warning", timeout=SETTINGS_ERROR_TIMEOUT_S, markup=False)
+        if errors:
+            self.notify("; ".join(errors), severity="warning", timeout=SETTINGS_ERROR_TIMEOUT_S)
 
     def set_glyphs(self, glyphs: Glyphs) -> None:
         self.model.glyphs = glyphs
@@ -215,7 +221,7 @@ class HbApp(BaseApp):
             with self.suspend():
                 job_control.stop_until_foreground()
         else:
-            self.notify(format_message("tui-no-shell"), markup=False)
+            self.notify(format_message("tui-no-shell"))
 
     def _reset_terminal(self) -> None:
         """Set up the terminal again after a stop by another process, during which a shell may have used it."""
@@ -248,6 +254,8 @@ class HbApp(BaseApp):
 
     def tick(self) -> None:
         """Check for split brain, and keep durations and the age of the data advancing while no updates arrive."""
+        if self._message is not None:
+            self._paint_message()
         node_views = self.model.node_views
         if self._has_new_data or self._banner_shown or node_views.contradictions:
             self.check_split_brain()
@@ -310,6 +318,52 @@ class HbApp(BaseApp):
             for banner in banners.results(Bar):
                 banner.show(lines)
 
+    # -- Messages ------------------------------------------------------------------------------------------------------
+
+    def notify(
+        self,
+        message: str,
+        *,
+        title: str = "",
+        severity: SeverityLevel = "information",
+        timeout: float | None = None,
+        markup: bool = False,
+    ) -> None:
+        """Log a message, and show it in the message row instead of Textual's toast. It is never parsed as markup."""
+        tone = MESSAGE_TONES[severity]
+        self.model.log.record_message(time.time(), message, tone)
+        expires_at = self.model.clock() + (timeout or MESSAGE_TIMEOUT_S)
+        self._set_message(ShownMessage(message, tone, expires_at, self.screen_stack))
+
+    def show_outcome(self, text: str, tone: str, timeout_s: float, *, offers_undo: bool) -> None:
+        screens = self.screen_stack if tone == "bad" else []
+        self._set_message(ShownMessage(text, tone, self.model.clock() + timeout_s, screens, offers_undo))
+
+    def clear_notifications(self) -> None:
+        self._set_message(None)
+
+    def _set_message(self, message: ShownMessage | None) -> None:
+        self._message = message
+        self.call_later(self._paint_message)  # the caller may be a task without Textual's context
+
+    def _paint_message(self) -> None:
+        if self._message is not None and self.model.clock() > self._message.expires_at:
+            self._message = None
+        message = self._message
+        screens = [screen for screen in self.screen_stack if screen.is_mounted and screen.is_attached]
+        for screen in reversed(screens):
+            if screen is self.dashboard:
+                self.dashboard.message_row.show_message(message)
+                continue
+            shown = None
+            if message is not None and (screen in message.screens or isinstance(screen, WelcomeScreen)):
+                shown = message
+                message = None
+                if not screen.query_children(DialogMessageRow):
+                    screen.mount(DialogMessageRow())
+            for row in screen.query_children(DialogMessageRow):
+                row.show_message(shown)
+
     # -- Actions -------------------------------------------------------------------------------------------------------
 
     def list_offered_actions(self) -> list[UiAction]:
@@ -341,7 +395,7 @@ class HbApp(BaseApp):
                 return
 
     def action_perform(self, action_id: str) -> None:
-        """Run an action by its ID if it is offered, as for a link in a toast."""
+        """Run an action by its ID if it is offered."""
         for action in self.list_offered_actions():
             if action.id == action_id:
                 self.perform(action)
@@ -358,9 +412,9 @@ class HbApp(BaseApp):
             or (action.kinds and selection not in (None, self.model.selection))
             or not action.is_offered(self)
         ):
-            self.notify(format_message("tui-action-not-offered"), severity="warning", markup=False)
+            self.notify(format_message("tui-action-not-offered"), severity="warning")
         elif (blocker := action.find_blocker(self)) is not None:
-            self.notify(blocker, severity="warning", markup=False)
+            self.notify(blocker, severity="warning")
         else:
             action.run(self)
 
@@ -379,9 +433,9 @@ class HbApp(BaseApp):
         from screens.dialogs.confirm import ConfirmDialog
 
         if (refusal := self.model.find_refusal(command, target)) is not None:
-            self.notify(refusal, severity="warning", markup=False)
+            self.notify(refusal, severity="warning")
             return
-        self.clear_notifications()  # they would cover the buttons, and their undo key is about to be outdated
+        self.clear_notifications()  # the previous outcome could be mistaken for that of this command
         dialog = ConfirmDialog(Operation(self.model, command, target, undoes), title, confirm_name, warning)
 
         def on_dismiss(sent: bool | None) -> None:
@@ -404,7 +458,7 @@ class HbApp(BaseApp):
         try:
             closing = self.feed.switch_cluster(targets)
         except ControlError as error:
-            self.notify(str(error), severity="warning", markup=False)
+            self.notify(str(error), severity="warning")
             return
         self.show_tab(OverviewTab.ID)
         self.dashboard.clear_filters()
@@ -438,10 +492,10 @@ class HbApp(BaseApp):
             try:
                 point = await seek(model.status.at)
             except ControlError as error:
-                self.notify(str(error), severity="warning", markup=False)
+                self.notify(str(error), severity="warning")
                 return
             if point is None and not forward:
-                self.notify(format_message("tui-history-empty"), markup=False)
+                self.notify(format_message("tui-history-empty"))
             else:
                 model.history_point = point
                 self.repaint()
@@ -485,7 +539,7 @@ class HbApp(BaseApp):
     def launch_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
         demo.on_ready = self.connect_to_demo
-        demo.on_error = lambda text: self.notify(text, severity="error", markup=False)
+        demo.on_error = lambda text: self.notify(text, severity="error")
         self.show_tab(OverviewTab.ID)
         self.repaint()
         self.run_worker(self.start_demo(demo), exit_on_error=False)

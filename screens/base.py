@@ -170,6 +170,10 @@ class BaseApp(TypeaheadApp):
         """
         raise NotImplementedError
 
+    def show_outcome(self, text: str, tone: str, timeout_s: float, *, offers_undo: bool) -> None:
+        """Show how a command has ended in the message row. Only a failure also appears below an open dialog."""
+        raise NotImplementedError
+
     def show_tab(self, view_id: str) -> None:
         """Close all dialogs and pages, and show the tab with this `View.ID`."""
         raise NotImplementedError
@@ -263,6 +267,11 @@ class View(Vertical):
     def get_label(self) -> str:
         """Return the translated label of a tab. It is called before the tab is mounted, too."""
         raise NotImplementedError
+
+    @property
+    def is_relevant(self) -> bool:
+        """False if the cluster has nothing for this tab to show, which hides it."""
+        return True
 
     @property
     def selection(self) -> str:

@@ -1,7 +1,7 @@
 """The frame of the TUI: the header, the tab bar, the current view and the footer.
 
 The header updates on a timer, so that stale data shows its age even when no updates arrive. No view can scroll it away
-or cover it.
+or cover it. The rows for incidents are always there, and other rows appear below the view, so that no table moves.
 """
 
 from __future__ import annotations
@@ -28,39 +28,14 @@ from hbtui.views.preview import format_title
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
+from screens.action_bar import ActionBar
 from screens.base import BaseApp, UiAction, View
 from screens.demo_bar import DemoBar
 from screens.filter_bar import FilterBar
 from screens.footer import Footer
+from screens.message_row import MessageRow
 
 TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows only a summary
-
-
-class ActionBar(Bar):
-    """A line of the header, whose parts run an action when they are clicked."""
-
-    ALLOW_SELECT = False
-
-    app = getters.app(BaseApp)
-
-    def __init__(self, *, id: str) -> None:
-        super().__init__(id=id)
-        self._parts: Sequence[tuple[Cell, UiAction | None]] = ()
-
-    def show_parts(self, *parts: tuple[Cell, UiAction | None]) -> None:
-        """Show (text, action) pairs side by side. Without any text, the line is hidden."""
-        self._parts = parts
-        line = tuple(run for runs, __ in parts for run in runs)
-        self.show([line] if line else [])
-
-    def on_click(self, event: events.Click) -> None:
-        end = 0
-        for runs, action in self._parts:
-            end += header.line_width(runs)
-            if event.x < end:
-                if action is not None:
-                    self.app.perform(action)
-                return
 
 
 class Dashboard(Screen[None]):
@@ -104,18 +79,19 @@ class Dashboard(Screen[None]):
         self.top_bar, self.tab_bar, self.notice_bar = Bar(id="top"), ActionBar(id="tabs"), Bar(id="notice")
         self.alarm_bar, self.maintenance_bar = ActionBar(id="alarms"), ActionBar(id="maintenance")
         self.explanation_bar = Bar(id="explanation")
+        self.message_row = MessageRow(id="message")
         self.body, self.demo_bar, self.footer = Container(self.tab, id="body"), DemoBar(), Footer()
         yield from (self.top_bar, self.tab_bar, self.alarm_bar, self.explanation_bar)
-        yield from (self.maintenance_bar, self.notice_bar)
+        yield self.notice_bar
         yield self.body
+        yield self.maintenance_bar
+        yield self.message_row
         yield self.filter_bar
         yield self.demo_bar
         yield self.footer
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
-        for rack in self.query("ToastRack"):
-            self.move_child(rack, after=self.body)
         self.tab.activate()
         self.call_after_refresh(self.paint)
 
@@ -166,7 +142,7 @@ class Dashboard(Screen[None]):
     def on_key(self, event: events.Key) -> None:
         """Warn about a non-ASCII key, which suggests that an input method is intercepting the letter keys."""
         if event.character and event.character.isprintable() and not event.character.isascii():
-            self.notify(format_message("tui-ime"), severity="warning", markup=False)
+            self.notify(format_message("tui-ime"), severity="warning")
 
     # -- Painting ------------------------------------------------------------------------------------------------------
 
@@ -230,14 +206,16 @@ class Dashboard(Screen[None]):
 
     def _paint_tabs(self) -> None:
         source = self.model.source
-        tabs = [tab for tab in self.tabs.values() if tab is self.tab or source.supports(tab.REQUIRES)]
+        tabs = [
+            tab for tab in self.tabs.values() if tab is self.tab or (source.supports(tab.REQUIRES) and tab.is_relevant)
+        ]
         actions = [self._find_action(f"tab.{tab.ID}") for tab in tabs]
         labels = [(key, tab.get_label()) for tab, (__, key) in zip(tabs, actions, strict=True)]
         texts = header.render_tabs(labels, tabs.index(self.tab), self.size.width, covered=self.page is not None)
         self.tab_bar.show_parts(*zip(texts, (action for action, __ in actions), strict=True))
 
     def _paint_notices(self, entries: Sequence[IncidentEntry]) -> None:
-        """Paint the lines below the tabs. One is always there, so that rows do not move during a start or a move."""
+        """Paint the incident, the maintenance, and the timeline or the state of the connection."""
         model = self.model
         source = self.model.source
         width = self.size.width
@@ -255,22 +233,28 @@ class Dashboard(Screen[None]):
                 now = status.at + max(0.0, source.age(model.clock()))
                 alarm = headline.render_title(entries, alarms_key, model.glyphs, now, width)
                 explanation = self._explain(entries[0], status, now)
+            elif not model.incidents.entries:
+                alarm = ((f" {format_message('tui-no-incidents')}", "muted"),)
             maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
             lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
-        self.alarm_bar.show_parts(
-            (alarm or (() if maintenance or lines else ((" ", "text"),)), alarms_action if alarm else None)
-        )
+            explanation = headline.pad_explanation(explanation, self._explanation_height, model.glyphs, width)
+            alarm = alarm or ((" ", "text"),)
+        self.alarm_bar.show_parts((alarm, alarms_action))
         self.explanation_bar.show(explanation)
         self.maintenance_bar.show_parts((maintenance, overrides_action))
         self.notice_bar.show(lines)
 
+    @property
+    def _explanation_height(self) -> int:
+        return 0 if self.view.EXPLAINS_INCIDENTS else headline.count_explanation_lines(self.size.height)
+
     def _explain(self, entry: IncidentEntry, status: ClusterStatus, now: float) -> list[Cell]:
         """Return the lines below the title of an incident. `now` is in Unix seconds."""
-        has_room = self.size.height >= headline.EXPLANATION_MIN_HEIGHT and not self.view.EXPLAINS_INCIDENTS
-        if not has_room or not headline.needs_explanation(entry, now):
+        height = self._explanation_height
+        if not height or not headline.needs_explanation(entry, now):
             return []
         hints = self._list_hints(entry.incident.action)
-        return headline.render_explanation(entry.incident, hints, status, self.model.glyphs, self.size.width)
+        return headline.render_explanation(entry.incident, hints, status, self.model.glyphs, self.size.width, height)
 
     def _list_hints(self, step: NextAction) -> list[tuple[str, str]]:
         """Return the key and the label of each action that takes the next step of an incident."""

@@ -227,7 +227,7 @@ class GroupWizard(ModalScreen[None]):
     async def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.frame.border_title = Content(self.title_text)
-        self.app.clear_notifications()  # they would cover the buttons
+        self.app.clear_notifications()  # an earlier outcome could be mistaken for that of this change
         self.load_inventory()
         await self.show_page(self.page)
         if self._first_field:
@@ -512,7 +512,7 @@ class GroupWizard(ModalScreen[None]):
         if self.draft.is_edited:
             action_id, key = ("group.edit", "e") if self.draft.group else ("group.add", "a")
             key = next(iter(format_keys(action_id, key, self.model.keymap)), key)
-            self.app.notify(format_message("tui-wizard-saved", key=key), markup=False)
+            self.app.notify(format_message("tui-wizard-saved", key=key))
         self.dismiss()
 
     async def action_discard(self) -> None:

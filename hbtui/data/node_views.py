@@ -84,6 +84,11 @@ class NodeViewSet(Struct):
     dual_run: DualRun | None = None
     _view_cache: dict[str, NodeView] = field(default_factory=dict)  # by target
 
+    @property
+    def has_split_brain(self) -> bool:
+        """True if a group is known to run on two nodes."""
+        return any(item.confirmed and item.kind == "owners" for item in self.contradictions)
+
     def by_node(self, store: StatusStore) -> dict[str, NodeView]:
         """Return each node's newest own status by node name."""
         views: dict[str, NodeView] = {}
@@ -118,7 +123,7 @@ class NodeViewSet(Struct):
 
     def dismiss_dual_run(self) -> None:
         """Dismiss the notice that a group ran on two nodes at once, unless a group still does."""
-        if not any(contradiction.confirmed and contradiction.kind == "owners" for contradiction in self.contradictions):
+        if not self.has_split_brain:
             self.dual_run = None
 
     def list_options(self, store: StatusStore) -> list[RecoveryOption]:

@@ -1,4 +1,4 @@
-"""The log of commands sent from this TUI, with their results and undo IDs."""
+"""The log of commands sent from this TUI, with their results and undo IDs, and of the messages that it has shown."""
 
 from __future__ import annotations
 
@@ -40,10 +40,25 @@ class CommandLogEntry(Struct):
         return bool(self.command_id) and (self.result is None or not self.result.done)
 
 
+class LoggedMessage(Struct, frozen=True):
+    """The full text of a message. `at` is in Unix seconds, and `tone` is the name of its style."""
+
+    at: float
+    text: str
+    tone: str
+
+
 class CommandLog(Struct):
-    """The last `MAX_ENTRIES` commands, oldest first."""
+    """The last `MAX_ENTRIES` commands and messages, oldest first."""
 
     entries: list[CommandLogEntry] = field(default_factory=list)
+    messages: list[LoggedMessage] = field(default_factory=list)
+
+    def record_message(self, at: float, text: str, tone: str) -> None:
+        if self.messages and self.messages[-1].text == text:
+            self.messages.pop()
+        self.messages.append(LoggedMessage(at, text, tone))
+        del self.messages[:-MAX_ENTRIES]
 
     def record_action(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan

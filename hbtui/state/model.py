@@ -248,7 +248,7 @@ class AppModel(Struct):
         """
         source = self.live_source
         status = self.live_source.status
-        if status is None or not any(contradiction.confirmed for contradiction in self.node_views.contradictions):
+        if status is None or not self.node_views.has_split_brain:
             dual_run = self.node_views.dual_run
             names = [node.name for node in status.nodes] if status else []
             return (
@@ -259,7 +259,7 @@ class AppModel(Struct):
         views = list(self.node_views.by_node(self.store).values())
         now = status.at + max(0.0, source.age(self.clock()))
         return split_brain_banner.render_active(
-            self.live_incidents.conflicts,
+            [alarm for alarm in self.live_incidents.conflicts if alarm.code in split_brain_banner.ALARM_CODES],
             self.node_views.contradictions,
             views,
             self.glyphs,

@@ -15,4 +15,4 @@ def copy_to_clipboard(app: App[Any], text: str) -> None:
     The terminal must permit OSC 52; tmux needs `set -g set-clipboard on`.
     """
     app.copy_to_clipboard(text)
-    app.notify(format_message("tui-copied", text=text), markup=False)
+    app.notify(format_message("tui-copied", text=text))

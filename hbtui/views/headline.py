@@ -17,8 +17,9 @@ from hbtui.views.sparkline import TextRun
 from hbtui.views.wrap import wrap_runs
 
 EXPLANATION_MIN_HEIGHT = 24  # a lower terminal shows only the title
-MAX_WRAPPED_LINES = 3  # for the impact, and for the next action; the alarms page has the rest
-# These are part of every start and move. Their explanation would shift the rows below for a moment.
+TALL_HEIGHT = 32  # from here on, the explanation has a third line
+MIN_LABEL_WIDTH = 5  # of a key
+# These are part of every start and move. Their explanation would only flash up.
 _PASSING_KINDS = ("group-pending", "node-joining", "unverified")
 _PLANNED_GAP_S = 3.0  # between the stop and the start of a move, no node runs the group
 
@@ -83,36 +84,71 @@ def render_title(entries: Sequence[IncidentEntry], key: str, glyphs: Glyphs, now
     return justify(((title, tone),), suffix, width)
 
 
-def render_explanation(
-    incident: Incident, hints: Sequence[tuple[str, str]], status: ClusterStatus, glyphs: Glyphs, width: int
-) -> list[Cell]:
-    """Return the lines for the impact and the next action.
+def count_explanation_lines(terminal_height: int) -> int:
+    """Return the number of lines that are reserved below the title."""
+    if terminal_height < EXPLANATION_MIN_HEIGHT:
+        return 0
+    return 2 if terminal_height < TALL_HEIGHT else 3
 
-    The impact does not repeat the title. `hints` has the key and label of each action for the incident.
+
+def pad_explanation(lines: list[Cell], height: int, glyphs: Glyphs, width: int) -> list[Cell]:
+    """Extend an explanation to `height` lines. The last unused one is a rule, like those between the tables."""
+    if len(lines) >= height:
+        return lines
+    blank: list[Cell] = [()] * (height - len(lines) - 1)
+    rule = "-" if glyphs.ascii else "─"
+    return [*lines, *blank, ((rule * width, "faint"),)]
+
+
+def render_explanation(
+    incident: Incident, hints: Sequence[tuple[str, str]], status: ClusterStatus, glyphs: Glyphs, width: int, height: int
+) -> list[Cell]:
+    """Return at most `height` lines with the next action, its keys and, if there is room, the impact.
+
+    The alarms page has whatever does not fit. `hints` has the key and label of each action for the incident.
     """
     short_names = formatting.build_short_names([node.name for node in status.nodes])
-    lines: list[Cell] = []
-    if incident.further_impact is not None:
-        impact = formatting.shorten_node_names(incident.further_impact.text, short_names)
-        lines += _wrap_labeled("incident-label-impact", impact, glyphs, width)
-    advice = formatting.shorten_node_names(incident.action.text.text, short_names)
-    lines += _wrap_labeled("incident-label-next", advice, glyphs, width)
-    keys: Cell = tuple(run for key, label in hints for run in ((f" {key}", "key"), (f" {label} ", "text")))
+
+    def wrap(label_code: str, text: str) -> list[Cell]:
+        text = formatting.shorten_node_names(text, short_names)
+        return wrap_runs(((f" {format_message(label_code)} ", "muted"), (text, "text")), max(20, width - 1))
+
+    advice = _limit_lines(wrap("incident-label-next", incident.action.text.text), height, glyphs)
+    impact = wrap("incident-label-impact", incident.further_impact.text) if incident.further_impact else []
+    keys = _render_keys(hints, width // 2, glyphs)
+    impact = _limit_lines(impact, height - len(advice), glyphs)
+    lines = [*impact, *advice]
     if not keys:
         return lines
+    room = width - line_width(keys) - 1
     for index in reversed(range(len(lines))):
-        if line_width(lines[index]) + line_width(keys) < width:
+        if line_width(lines[index]) <= room:
             lines[index] = justify(lines[index], keys, width)
             return lines
-    return [*lines, justify((), keys, width)]
+    if len(lines) < height:
+        return [*lines, justify((), keys, width)]
+    if impact:
+        (shortened,) = _limit_lines(wrap_runs(impact[-1], max(20, room - 1)), 1, glyphs)
+        return [*impact[:-1], justify(shortened, keys, width), *advice]
+    # The end of the advice may be a condition, as in "only if they are off", so the keys give way to it.
+    label_width = (width - line_width(advice[-1]) - 1) // len(hints) - len(" k  ")
+    if label_width >= MIN_LABEL_WIDTH:
+        advice[-1] = justify(advice[-1], _render_keys(hints, label_width, glyphs), width)
+    return advice
 
 
-def _wrap_labeled(label_code: str, text: str, glyphs: Glyphs, width: int) -> list[Cell]:
-    lines = wrap_runs(((f" {format_message(label_code)} ", "muted"), (text, "text")), max(20, width - 1))
-    if len(lines) > MAX_WRAPPED_LINES:
-        del lines[MAX_WRAPPED_LINES:]
-        lines[-1] = (*lines[-1], (glyphs.ellipsis, "text"))
-    return lines
+def _render_keys(hints: Sequence[tuple[str, str]], label_width: int, glyphs: Glyphs) -> Cell:
+    runs: list[TextRun] = []
+    for key, label in hints:
+        runs += [(f" {key}", "key"), (f" {truncate(label, label_width, glyphs)} ", "text")]
+    return tuple(runs)
+
+
+def _limit_lines(lines: list[Cell], count: int, glyphs: Glyphs) -> list[Cell]:
+    kept = lines[:count]
+    if kept and len(lines) > count:
+        kept[-1] = (*kept[-1], (glyphs.ellipsis, "text"))
+    return kept
 
 
 def render_stale(reason: str, status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:

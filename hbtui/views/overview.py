@@ -69,13 +69,14 @@ def split_height(height: int, node_count: int, group_count: int, failover_lines:
         failover_lines: The number of lines that describe a failover, at the top of the events pane.
     """
     nodes, groups = 1 + node_count, 2 + max(1, group_count)  # with their headers and the rule
-    events = 1 + max(2, failover_lines)
+    events = min(1 + max(2, failover_lines), height // 3)
     if nodes + groups <= height:
-        events = max(min(events, height - nodes - groups), MIN_EVENTS_HEIGHT if failover_lines else 0)
-    elif height < SHORT_HEIGHT and not failover_lines:
-        events = 0
-    tables = height - min(events, height // 3)
+        return nodes, max(groups, height - nodes - events)
+    # The height of the nodes does not depend on a failover, which would otherwise move the groups.
+    tables = height - (MIN_EVENTS_HEIGHT + 1 if height >= SHORT_HEIGHT else 0)
     nodes = min(nodes, max(tables - groups, tables // 3, 2))
+    if failover_lines:
+        tables = height - events
     return nodes, max(0, tables - nodes)
 
 

@@ -1,4 +1,4 @@
-"""Render the banner that appears on every screen while the nodes contradict each other.
+"""Render the banner that appears on every screen while a group runs on two nodes.
 
 The first line shows the problem, its duration and the key that opens the details; only the problem text is ever
 truncated. The second line shows which nodes run which groups. An acknowledgment is added to the banner but never hides
@@ -22,6 +22,7 @@ from hbtui.views.glyphs import Glyphs
 from hbtui.views.header import truncate
 from hbtui.views.rows import Cell
 
+ALARM_CODES = ("split-brain-exclusive", "split-brain-non-exclusive")
 TWO_LINE_MIN_HEIGHT = 24  # the banner has a second line only in terminals at least this high
 MAX_GROUP_NAMES = 3  # per partition
 

@@ -22,7 +22,7 @@ from hbtui.views.rows import Cell, Column, Row
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.line_view import LineView
 
-GUTTER_WIDTH = 1  # for the marker of the selected row
+GUTTER_WIDTH = 2  # for the marker of the selected row, and a space
 MIN_FLEXIBLE_WIDTH = 12  # the gaps between columns are narrowed before the flexible column gets less than this
 RIGHT_BUTTON = 3
 _JUMP_ROWS = 1_000_000
@@ -270,7 +270,7 @@ class LiveTable(LineView):
         plain = self.resolve_style("text", cursor)
         sizes, gap_width = fit_columns(self.columns, width)
         gap = Segment(" " * gap_width, plain)
-        segments = [Segment(">", self.resolve_style("title", cursor)) if selected else Segment(" ", plain)]
+        segments = [Segment("> ", self.resolve_style("title", cursor)) if selected else Segment("  ", plain)]
         for column, size, runs in zip(self.columns, sizes, cells, strict=True):
             strip = self.build_strip(runs, size, cursor)
             padding = [Segment(" " * (size - strip.cell_length), plain)]

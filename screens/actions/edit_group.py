@@ -37,7 +37,7 @@ async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_che
     try:
         config = await app.model.get_client(app.model.source.target).query(DescribeGroup(group=group))
     except ControlError as error:
-        app.notify(str(error), severity="warning", markup=False)
+        app.notify(str(error), severity="warning")
         return
     # In the meantime, the user may have opened a dialog or another cluster.
     if app.screen in (screen, app.screen_stack[0]) and app.model.store is store:

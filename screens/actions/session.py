@@ -30,9 +30,13 @@ def build_tab_actions(tabs: Sequence[View]) -> Iterator[UiAction]:
     def get_label(tab: View, app: BaseApp) -> str:
         return tab.get_label()
 
+    def is_relevant(tab: View, app: BaseApp) -> bool:
+        return tab.is_relevant
+
     for number, tab in enumerate(tabs, 1):
         yield UiAction(f"tab.{tab.ID}", str(number), tab.ID, partial(show, tab), "Show this tab", "navigation",
-                       requires=tab.REQUIRES, live_label=partial(get_label, tab))  # fmt: skip
+                       requires=tab.REQUIRES, when=partial(is_relevant, tab),
+                       live_label=partial(get_label, tab))  # fmt: skip
 
 
 def open_menu(app: BaseApp) -> None:

@@ -21,7 +21,7 @@ def open_flow(app: BaseApp, build: Callable[[], Screen[None]]) -> None:
         try:
             await asyncio.to_thread(importlib.import_module, "hbcore.admin.provision.facade")
         except ImportError as error:
-            app.notify(format_message("tui-setup-unavailable", error=error), severity="error", markup=False)
+            app.notify(format_message("tui-setup-unavailable", error=error), severity="error")
         else:
             if app.screen is screen:
                 app.push_screen(build())

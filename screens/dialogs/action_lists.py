@@ -60,7 +60,6 @@ class ActionList(PickerDialog):
         self.frame.styles.width = self.frame_width = min(MAX_WIDTH, app.size.width - 2)
         self.frame.styles.max_height = app.size.height - 2  # the verdict stays visible
         self.row_key = app.view.selection
-        app.clear_notifications()  # they would cover entries
 
     def wrap_rows(self, rows: list[Row]) -> list[Row]:
         return _wrap_descriptions(rows, self.columns, self.frame_width - FRAME_WIDTH)
@@ -74,7 +73,7 @@ class ActionList(PickerDialog):
         action = next((action for action in app.list_offered_actions() if action.id == key), None)
         blocker = format_message("tui-action-not-offered") if action is None else action.find_blocker(app)
         if action is None or blocker is not None:
-            self.notify(blocker or "", severity="warning", markup=False)
+            self.notify(blocker or "", severity="warning")
         elif app.screen is self:
             self.dismiss(key)
             app.call_later(app.perform, action, self.row_key)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, get_args
+from typing import Any
 
 from msgspec.structs import replace
 from textual.app import ComposeResult
@@ -14,7 +14,7 @@ from textual.message import Message
 from textual.widgets import Input, Label
 
 from hbcore.api.client.public import parse_duration_ns
-from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, Scope
+from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_duration_option
@@ -44,11 +44,7 @@ class CommandOptions(Vertical):
         self.action = action
         self.error = ""  # why the typed duration is invalid
         self.nodes = model.list_destinations(action.verb, action.group) if action.verb in PLACEMENT_VERBS else []
-        capabilities = model.source.capabilities
-        scopes = [scope for scope in get_args(Scope) if capabilities is None or scope in capabilities.scopes]
-        self.scopes = scopes if action.verb in ("standby", "takeover") and len(scopes) > 1 else []
         self.node_line = KeyLine()
-        self.scope_line = KeyLine()
         self.stay_line = KeyLine()
         self.can_ignore_arp = action.confirm_off and not model.is_pacemaker
         self.arp_line = KeyLine()
@@ -57,15 +53,12 @@ class CommandOptions(Vertical):
 
     @property
     def has_duration(self) -> bool:
-        """True if the action pins or bans groups. A standby does so only with a scope."""
-        verb = self.action.verb
-        return verb in (*PLACEMENT_VERBS, "takeover") or (verb == "standby" and self.action.scope != "all")
+        """True if the action pins or bans groups."""
+        return self.action.verb in (*PLACEMENT_VERBS, "takeover")
 
     def compose(self) -> ComposeResult:
         if len(self.nodes) > 1:
             yield Horizontal(Label(_("Node")), self.node_line)
-        if self.scopes:
-            yield Horizontal(Label(_("Groups")), self.scope_line)
         if self.can_ignore_arp:
             yield Horizontal(Label("ARP"), self.arp_line)
         yield self.stay_row
@@ -75,7 +68,6 @@ class CommandOptions(Vertical):
 
     def list_hints(self) -> list[KeyHint]:
         hints = [KeyHint("n", _("Node"), self.select_next_node)] if len(self.nodes) > 1 else []
-        hints += [KeyHint("o", _("Groups"), self.select_next_scope)] if self.scopes else []
         hints += [KeyHint("o", "ARP", self.toggle_arp)] if self.can_ignore_arp else []
         return hints + ([KeyHint("f", _("Stay"), self.toggle_duration)] if self.has_duration else [])
 
@@ -85,8 +77,6 @@ class CommandOptions(Vertical):
         first = max(0, min(index - MAX_VISIBLE_NODES // 2, len(self.nodes) - MAX_VISIBLE_NODES))
         nodes = {name: self.model.short_name(name) for name in self.nodes[first : first + MAX_VISIBLE_NODES]}
         self.node_line.show(self._build_radio(nodes, action.node, lambda name: self._change(node=name)))
-        scopes = {scope: format_message(f"tui-scope-{scope}") for scope in self.scopes}
-        self.scope_line.show(self._build_radio(scopes, action.scope, self.select_scope))
         replies = {False: format_message("tui-arp-trust"), True: format_message("tui-arp-ignore")}
         self.arp_line.show(self._build_radio(replies, action.ignore_arp, lambda value: self._change(ignore_arp=value)))
         forever = format_message("tui-stay-until-cleared" if action.verb == "group-ban" else "tui-stay-until-moved")
@@ -106,9 +96,6 @@ class CommandOptions(Vertical):
 
     def _change(self, **fields: Any) -> None:
         self.action = replace(self.action, **fields)
-        if not self.has_duration:
-            self.action = replace(self.action, duration_s=0)
-            self.error = ""
         self.paint()
         self.post_message(self.Changed())
 
@@ -116,13 +103,6 @@ class CommandOptions(Vertical):
         if self.nodes:
             index = self.nodes.index(self.action.node) if self.action.node in self.nodes else -1
             self._change(node=self.nodes[(index + 1) % len(self.nodes)])
-
-    def select_scope(self, scope: str) -> None:
-        self._change(scope=scope)
-
-    def select_next_scope(self) -> None:
-        if self.scopes:
-            self.select_scope(self.scopes[(self.scopes.index(self.action.scope) + 1) % len(self.scopes)])
 
     def toggle_arp(self) -> None:
         self._change(ignore_arp=not self.action.ignore_arp)

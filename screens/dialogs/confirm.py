@@ -1,6 +1,6 @@
 """The confirmation dialog for every command and configuration change: preview, confirm with `y`, follow the progress.
 
-Success closes the dialog and shows a toast. A failure stays on screen. The operation belongs to the app, so it
+Success closes the dialog and shows a message. A failure stays on screen. The operation belongs to the app, so it
 continues and reports its outcome if the dialog is closed early.
 
 Enter neither applies nor cancels when the dialog opens, since it may be left over from a form. Keys
@@ -12,13 +12,13 @@ and is not an undo, whose content the user has not chosen.
 from __future__ import annotations
 
 import math
+import time
 
 from textual import events, getters, work
 from textual.app import ComposeResult
 from textual.binding import Binding
 from textual.containers import Horizontal, Vertical, VerticalScroll
 from textual.content import Content
-from textual.markup import escape
 from textual.screen import ModalScreen
 from textual.widgets import Button, Input, Label
 
@@ -28,11 +28,11 @@ from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.keymap import format_keys
 from hbtui.state.operation import Operation, Outcome, is_effect_done
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import formatting, validation
 from hbtui.views import preview as preview_view
+from hbtui.views.header import truncate
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
@@ -45,7 +45,8 @@ CONFIRM_DELAY_S = 3.0
 MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
 NAME_LEVEL, COUNTDOWN_LEVEL = 3, 4  # see `ActionPlan.level`
-TOAST_TIMEOUT_S, PROBLEM_TOAST_TIMEOUT_S = 10.0, 30.0
+SUCCESS_TIMEOUT_S, PROBLEM_TIMEOUT_S = 10.0, 30.0
+MAX_TITLE_WIDTH = 34  # in the message row, where the outcome must remain visible
 SCROLL_LINES = {"up": -1, "down": 1, "pageup": -10, "pagedown": 10, "home": -10_000, "end": 10_000}
 OBSOLETE_UNDO_CODES = ("undo-changed", "undo-config-changed", "pcmk-undo-changed")
 MAX_WIDTH = 88
@@ -55,19 +56,18 @@ RESERVED_LINES = 16  # for everything except the steps
 
 
 def notify_outcome(app: BaseApp, title: str, operation: Operation, outcome: Outcome) -> None:
-    """Show the outcome in a toast, with a clickable undo key if the operation can be undone."""
-    if outcome.kind != "done":
-        text = operation.model.shorten_names("\n".join([outcome.text, *outcome.details, *outcome.notes]))
-        app.notify(text, title=title, severity="error", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
-        return
-    if outcome.details:
-        text = operation.model.shorten_names("\n".join(outcome.details))
-        app.notify(text, severity="warning", timeout=PROBLEM_TOAST_TIMEOUT_S, markup=False)
-    markup = escape(outcome.text)  # names from the cluster appear only in the title, which is never markup
-    if operation.is_undoable:
-        hint = " ".join([*format_keys("ui.undo", "u", app.model.keymap)[:1], _("Undo")])
-        markup += f"  [@click=app.perform('ui.undo')]{escape(hint)}[/]"
-    app.notify(markup, title=title, timeout=TOAST_TIMEOUT_S)
+    """Show the outcome in the message row, with the undo key if the operation can be undone."""
+    model = operation.model
+    text = model.shorten_names(" ".join([outcome.text, *outcome.details, *outcome.notes]))
+    title = title.rstrip("?？")
+    tone = "ok"
+    timeout_s = SUCCESS_TIMEOUT_S
+    if outcome.kind != "done" or outcome.details:
+        tone = "warn" if outcome.kind == "done" else "bad"
+        timeout_s = PROBLEM_TIMEOUT_S
+        model.log.record_message(time.time(), f"{title}: {text}", tone)
+    title = truncate(title, MAX_TITLE_WIDTH, model.glyphs)
+    app.show_outcome(f"{title}: {text}", tone, timeout_s, offers_undo=operation.is_undoable)
 
 
 def _is_obsolete(preview: ActionPlan | DraftResult) -> bool:
@@ -544,7 +544,7 @@ class ConfirmDialog(ModalScreen[bool]):
             self.app.run_worker(self.execute(self.app, self.reason_input.value.strip()), group="operation")
 
     async def execute(self, app: BaseApp, reason: str) -> None:
-        """Run the operation and report its outcome, in the dialog or in a toast. This may outlive the dialog."""
+        """Run the operation and report its outcome, in the dialog or in a message. This may outlive the dialog."""
         title = self.title_text
         outcome = await self.operation.execute(reason)
         is_open = self in app.screen_stack

@@ -53,7 +53,7 @@ def add_device(app: BaseApp, node: str, agents_in_use: Sequence[str]) -> None:
             if not (agents := await model.get_client(model.source.target).query(ListFenceAgents())):
                 raise ControlError("tui-fencing-no-agents")
         except ControlError as error:
-            app.notify(str(error), severity="error", markup=False)
+            app.notify(str(error), severity="error")
             if app.screen is search:
                 search.action_cancel()
             return

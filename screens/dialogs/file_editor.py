@@ -75,4 +75,4 @@ class FileEditor(ModalScreen[bool]):
             self.dismiss(False)
         else:
             self._text_at_warning = self.editor.text
-            self.notify(format_message("tui-field-discard"), severity="warning", markup=False)
+            self.notify(format_message("tui-field-discard"), severity="warning")

@@ -166,7 +166,7 @@ class AlarmsPage(InputView, TableDetailView):
             for name in dict.fromkeys(f"{alarm.code} {alarm.subject}" for alarm in alarms):
                 outcome = await self.model.act(target, Action(verb="acknowledge", alarm=name, reason=reason))
                 if outcome.plan.refusal is not None:
-                    self.notify(outcome.plan.refusal.text, severity="warning", markup=False)
+                    self.notify(outcome.plan.refusal.text, severity="warning")
                     return
         except ControlError as error:
-            self.notify(str(error), severity="warning", markup=False)
+            self.notify(str(error), severity="warning")

@@ -134,7 +134,7 @@ class ClustersPage(InputView, TableView):
             for target in targets:
                 parse_target(target)
         except ControlError as error:
-            self.notify(str(error), severity="warning", markup=False)
+            self.notify(str(error), severity="warning")
             return
         self.close_input()
         if name:
@@ -150,6 +150,6 @@ class ClustersPage(InputView, TableView):
         try:
             settings.save(self.path, ["cluster", name], targets)
         except OSError as error:
-            self.notify(str(error), severity="warning", markup=False)
+            self.notify(str(error), severity="warning")
         self.load_clusters()
         self.paint()

@@ -145,7 +145,7 @@ class SettingsPage(TableView):
     def rebind_key(self, action: UiAction, key: str) -> None:
         if (label := find_key_conflict(self.app, action, key)) is not None:
             text = format_message("tui-settings-key-in-use", key=key, label=label)
-            self.notify(text, severity="warning", markup=False)
+            self.notify(text, severity="warning")
         else:
             self.save_setting(["key", action.id], [key])
 
@@ -157,7 +157,7 @@ class SettingsPage(TableView):
         try:
             settings.save(self.path, prefix, values)
         except OSError as error:
-            self.notify(format_message("tui-settings-unsaved", reason=error), severity="warning", markup=False)
+            self.notify(format_message("tui-settings-unsaved", reason=error), severity="warning")
         self.user_settings = self.app.reload_settings()
         self.app.repaint()
 

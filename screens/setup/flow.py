@@ -66,7 +66,7 @@ def remember_cluster(app: BaseApp, name: str, targets: Sequence[str]) -> None:
         try:
             settings.save(settings.default_path(), ["cluster", name], targets)
         except OSError as error:
-            app.notify(str(error), severity="warning", markup=False)
+            app.notify(str(error), severity="warning")
         app.reload_settings()
 
 

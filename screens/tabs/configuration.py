@@ -452,9 +452,9 @@ class ConfigurationTab(TableDetailView):
             config = await self.model.get_client(target).query(ShowConfig(masked=False))
             editor = FileEditor(cast(FileName, name), config.files.get(name, b""), target)
         except ControlError as error:
-            self.notify(str(error), severity="warning", markup=False)
+            self.notify(str(error), severity="warning")
         except ValueError:
-            self.notify(format_message("tui-config-not-text", name=name), severity="warning", markup=False)
+            self.notify(format_message("tui-config-not-text", name=name), severity="warning")
         else:
             if self.app.view is self and self.screen.is_current:
                 self.app.push_screen(editor)

@@ -213,5 +213,5 @@ class FencingTab(TableDetailView):
             del tests[node]
             passed, text = False, str(error)
         text = text if passed else format_message("tui-fencing-test-failed", node=node, reason=text)
-        self.app.notify(model.shorten_names(text), severity="information" if passed else "error", markup=False)
+        self.app.notify(model.shorten_names(text), severity="information" if passed else "error")
         self.paint()

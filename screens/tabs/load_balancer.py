@@ -23,6 +23,7 @@ from screens.base import BaseApp, UiAction
 from screens.view_types import TableView
 
 SERVER = ("server",)
+DIRECTOR_AGENTS = ("ldirectord", "ipvsadm")
 
 
 def confirm_on_server(request_type: type[DrainServer | RestoreServer | RemoveServer], app: BaseApp) -> None:
@@ -67,6 +68,12 @@ class LoadBalancerTab(TableView):
 
     def get_label(self) -> str:
         return _("Balancer")
+
+    @property
+    def is_relevant(self) -> bool:
+        status = self.model.status
+        agents = {item.agent for group in status.groups for item in group.resources} if status else set()
+        return any(agent.rpartition(":")[2] in DIRECTOR_AGENTS for agent in agents)
 
     async def fetch(self, client: ApiClient) -> None:
         directors = await client.get_directors()

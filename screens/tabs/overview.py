@@ -14,7 +14,7 @@ from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
 from hbtui.views import events, failover, overview
 from hbtui.views.rows import Cell, Row
-from hbtui.widgets.live_table import LiveTable
+from hbtui.widgets.live_table import GUTTER_WIDTH, LiveTable
 from screens.base import BaseApp, UiAction, View
 from screens.detail_pane import DetailPane
 from screens.pages.detail import DetailPage
@@ -191,7 +191,7 @@ class OverviewTab(View):
     def _update_tables(self, status: ClusterStatus, width: int) -> None:
         model = self.model
         height = self.size.height or self.app.size.height - 4
-        view = model.build_view(width - 2)  # without the marker and the scrollbar
+        view = model.build_view(width - GUTTER_WIDTH - 1)  # without the marker and the scrollbar
         node_columns, node_rows = overview.build_node_table(status, view)
         matches = overview.filter_groups(status.groups, view.row_filter)
         failover_lines = failover.render_summary(model.failovers, status, view)

@@ -94,7 +94,7 @@ async def test_standby_shows_the_impact_first_and_y_applies_that_plan() -> None:
         assert action.plan_digest and last is not None and last.undo_id == "a0"
         assert actor.tool == "hbtui" and tui.cluster.current_status.groups[0].node == NODE2
         await tui.shows("u Undo", "s Online")
-        assert "? Help" in tui.lines[-1], "the toast must not cover the footer"
+        assert "? Help" in tui.lines[-1], "the message must not cover the footer"
         await tui.click("u Undo")
         await tui.confirm()
         assert executed_verbs(tui) == ["standby", "undo"]
@@ -115,7 +115,7 @@ async def test_enter_and_escape_do_not_apply_a_plan() -> None:
 
 
 @pytest.mark.system
-async def test_command_left_running_reports_its_result_in_a_toast() -> None:
+async def test_command_left_running_reports_its_result_in_a_message() -> None:
     async with running_tui(WIDE) as tui:
         proceed = hold_moves(tui.cluster)
         await tui.select(NODE1_ROW)
@@ -201,7 +201,7 @@ async def test_typed_name_is_kept_when_a_stale_stop_plan_is_shown_again() -> Non
 
 
 @pytest.mark.system
-async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
+async def test_destination_and_duration_are_sent_as_chosen() -> None:
     status = large_status(3, 1, 2)
     first, second, third = (node.name for node in status.nodes)
     async with running_tui(NARROW, status) as tui:
@@ -216,12 +216,10 @@ async def test_scope_destination_and_duration_are_sent_as_chosen() -> None:
         await tui.confirm()
         await tui.select(f"node:{first}")
         await tui.press("t")
-        await tui.click("that prefer it")
-        await tui.shows(f"takeover {first} local")
         await tui.confirm()
         assert [(action.verb, action.node, action.scope, action.duration_s) for action in executed(tui)] == [
             ("group-move", third, "all", 1800),
-            ("takeover", first, "local", 0),
+            ("takeover", first, "all", 0),
         ]
 
 
@@ -325,7 +323,7 @@ async def test_dialog_continues_through_another_node(tmp_path: Path, is_sent: bo
     async with (
         serving(clusters[0], sockets[0]),
         serving(clusters[1], sockets[1]),
-        app.run_test(size=NARROW, notifications=True) as pilot,
+        app.run_test(size=NARROW) as pilot,
     ):
         tui = TuiDriver(app, pilot, clusters[0], sockets[0])
         await tui.until(lambda: all(source.status is not None for source in app.model.store.sources.values()))

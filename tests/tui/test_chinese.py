@@ -25,7 +25,7 @@ def reader() -> Iterator[None]:
 def assert_aligned(lines: list[str]) -> None:
     """Assert that the state of each node and group starts in the column of its table's header."""
     for title, name, state in (("节点", "node2", "在线"), ("资源组", "192.168.100.100", "运行中")):
-        index = next(index for index, line in enumerate(lines) if line.startswith(f" {title} ") and "状态" in line)
+        index = next(index for index, line in enumerate(lines) if line.startswith(f"  {title} ") and "状态" in line)
         row = next(line for line in lines[index:] if name in line[:30])
         assert cell_len(row.partition(state)[0]) == cell_len(lines[index].partition("状态")[0]), lines
 
@@ -35,7 +35,7 @@ async def test_tables_stay_aligned_and_all_tabs_fit(size: tuple[int, int]) -> No
     async with running_tui(size, status=degraded_status()) as tui:
         await tui.shows("严重", "运行中", "已固定")
         assert_aligned(tui.lines)
-        assert all(tab.get_label() in tui.lines[1] for tab in tui.app.dashboard.tabs.values())
+        assert all(tab.get_label() in tui.lines[1] for tab in tui.app.dashboard.tabs.values() if tab.is_relevant)
         assert all(cell_len(line) == size[0] for line in tui.lines)
         await tui.press("s")
         await tui.shows("让 node1 待机", "hbctl standby")

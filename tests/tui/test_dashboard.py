@@ -58,7 +58,7 @@ async def selects(tui: TuiDriver, key: str) -> None:
 
 def list_rows(tui: TuiDriver) -> list[str]:
     """Return the names in the visible rows of nodes and groups."""
-    return [match[1] for line in tui.lines if (match := re.match(r"[ >][✔✖▸▾] (\w+) {2,}", line))]
+    return [match[1] for line in tui.lines if (match := re.match(r"[ >] [✔✖▸▾] (\w+) {2,}", line))]
 
 
 @pytest.mark.system
@@ -101,7 +101,7 @@ async def test_cursor_moves_through_nodes_and_groups_and_expands_the_tree() -> N
     async with running_tui(NARROW, shop_status()) as tui:
         await tui.press("down", "down", "down")
         await selects(tui, f"group:{WEB}")
-        assert [line[:6] for line in tui.lines if line.startswith(">")] == [">▸ web"]
+        assert [line[:7] for line in tui.lines if line.startswith(">")] == ["> ▸ web"]
         await tui.press("right", "down", "down")
         await selects(tui, f"resource:{WEB}/apache2")
         await tui.press("left")
@@ -160,7 +160,7 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
         maintenance = Alarm(code="maintenance-running", text="as an alarm", since=time.time(), subject=WEB)
         tui.cluster.set_group(WEB, state="maintenance", maintenance="on")
         tui.cluster.update_status(alarms=[maintenance])
-        await tui.until(lambda: bool(tui.app.model.incidents.entries) and "web" in tui.lines[2])
+        await tui.until(lambda: bool(tui.app.model.incidents.entries) and "web" in tui.lines[-2])
         tui.app.repaint()
         await tui.pilot.pause()
         assert not bells and "as an alarm" not in tui.text and "8/8" in tui.lines[0]
@@ -172,7 +172,7 @@ async def test_bell_rings_once_for_a_new_alarm_but_not_for_maintenance() -> None
 
 
 async def test_headline_explains_the_worst_incident_and_offers_its_next_action() -> None:
-    async with running_tui(NARROW, lose_first_node(shop_status())) as tui:
+    async with running_tui(WIDE, lose_first_node(shop_status())) as tui:
         await tui.until(lambda: bool(tui.app.model.incidents.entries))
         incident = tui.app.model.incidents.entries[0].incident
         await tui.shows(incident.title.text)
@@ -184,12 +184,30 @@ async def test_headline_explains_the_worst_incident_and_offers_its_next_action()
         assert not tui.cluster.actions
 
 
-async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_toast() -> None:
+async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_long_message() -> None:
     async with running_tui(NARROW, shop_status(3, 30)) as tui:
         tui.cluster.set_group("192.168.100.129", state="stopped")
-        tui.app.notify("\n".join(f"toast line {number}" for number in range(8)), timeout=600)
-        await tui.shows("toast line 0", "toast line 7", "▸ app30")
-        assert tui.app.view.region.bottom <= tui.app.screen.query_one("Toast").region.y
+        tui.app.notify("\n".join(f"long line-{number}" for number in range(20)), timeout=600)
+        await tui.shows("line-0", "▸ app30")
+        assert "line-0" in tui.lines[-2] and "line-19" not in tui.text
+        await tui.click("@ Log")
+        await tui.shows("line-19")
+
+
+async def test_tables_stay_in_place_during_an_incident_and_a_message() -> None:
+    async with running_tui(NARROW, shop_status()) as tui:
+        await tui.shows("UPTIME")
+        positions = [find_line(tui, title) for title in ("LINKS", "UPTIME")]
+        region = tui.app.view.region
+        lost = lose_first_node(shop_status())
+        tui.cluster.update_status(nodes=lost.nodes, alarms=lost.alarms)
+        tui.app.notify("a message", timeout=600)
+        await tui.shows("node1 lost contact", "a message")
+        assert [find_line(tui, title) for title in ("LINKS", "UPTIME")] == positions
+        await tui.press("s")
+        await tui.wait_for_preview()
+        await tui.press("escape")
+        await tui.until(lambda: tui.app.view.region == region)
 
 
 @pytest.mark.system
@@ -199,11 +217,11 @@ async def test_selected_row_is_legible_in_256_colors_and_marked_without_color() 
         return Color(*color.downgrade(ColorSystem.EIGHT_BIT).get_truecolor()).brightness
 
     async with running_tui(NARROW, lose_first_node(shop_status())) as tui:
-        await tui.shows(">✖ node1")
+        await tui.shows("> ✖ node1")
         for name in ("hbtui-dark", "hbtui-light", "ansi-dark"):
             tui.app.theme = name
             await tui.pilot.pause(0.1)
-            strip = tui.app.screen._compositor.render_strips()[find_line(tui, ">✖ node1")]
+            strip = tui.app.screen._compositor.render_strips()[find_line(tui, "> ✖ node1")]
             styles = [segment.style for segment in strip if segment.text.strip() and segment.style is not None]
             assert len(styles) > 1
             for style in styles:

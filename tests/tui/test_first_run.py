@@ -99,7 +99,7 @@ async def test_import_with_an_error_names_its_line_and_cannot_go_on(nowhere: Pat
 async def test_invalid_host_keeps_the_connection_and_a_running_node_cannot_be_removed() -> None:
     async with running_tui(NARROW) as tui:
         tui.app.switch_cluster(["-oProxyCommand=x"])
-        await tui.until(lambda: any("-oProxyCommand" in str(note.message) for note in tui.app._notifications))
+        await tui.until(lambda: any("-oProxyCommand" in note.text for note in tui.app.model.log.messages))
         assert tui.app.model.source.target == str(tui.socket)
         await tui.select(f"node:{NODE2}")
         offered = [action for action in tui.app.list_offered_actions() if action in membership.ACTIONS]

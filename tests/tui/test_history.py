@@ -118,8 +118,8 @@ async def test_timeline_has_a_row_per_node() -> None:
         record_incident(tui)
         await tui.press("left_curly_bracket")
         await tui.shows("HISTORY")
-        (line,) = (text for text in tui.lines[2:7] if text.startswith(" node1"))
-        assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:7])
+        (line,) = (text for text in tui.lines[2:10] if text.startswith(" node1"))
+        assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:10])
 
 
 async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None:

@@ -12,7 +12,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbtui.widgets.live_table import LiveTable
 from tests.support.tui.memory_cluster import NODE1, NODE2
-from tests.support.tui.pilot import NARROW, WIDE, running_tui
+from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
 WEB = "192.168.100.100:80"
 TIMEOUT_TEXT = "No response within 2 s."
@@ -21,6 +21,13 @@ TIMEOUT_TEXT = "No response within 2 s."
 def director(node: str, serving: bool, *servers: LvsServer) -> LvsDirector:
     service = LvsService(endpoint=WEB, title="shop", scheduler="rr", servers=list(servers))
     return LvsDirector(node=node, file="/etc/ha.d/ldirectord.cf", serving=serving, services=[service])
+
+
+async def open_balancer(tui: TuiDriver) -> None:
+    group = tui.cluster.current_status.groups[0]
+    tui.cluster.set_group(group.name, resources=[replace(group.resources[0], agent="heartbeat:ldirectord")])
+    await tui.shows("Balancer")
+    await tui.press("5")
 
 
 async def test_active_director_is_shown_with_the_standbys_disagreement() -> None:
@@ -33,7 +40,7 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
                 director(NODE2, False, replace(first, connections=None), replace(second, state="up")),
                 director(NODE1, True, first, second),
             ]
-            await tui.press("5")
+            await open_balancer(tui)
             await tui.shows(WEB, "shop", "active on node1", "10.0.0.1:80", "1d01h")
             await tui.shows("DOWN", TIMEOUT_TEXT, "sees it as healthy")
             (line,) = (line for line in tui.lines if "10.0.0.1:80" in line)
@@ -44,7 +51,7 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
 async def test_server_is_added_to_an_empty_service_even_if_the_list_changes_meanwhile() -> None:
     async with running_tui(NARROW) as tui:
         tui.cluster.lvs_directors = [director(NODE1, True)]
-        await tui.press("5")
+        await open_balancer(tui)
         await tui.shows(WEB)
         await tui.press("a", *"web3")
         tui.cluster.lvs_directors = []  # as while the load balancer is reloading
@@ -58,19 +65,19 @@ async def test_director_error_is_shown() -> None:
     async with running_tui(NARROW) as tui:
         error = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
         tui.cluster.lvs_directors = [replace(director(NODE1, False), errors=[error])]
-        await tui.press("5")
+        await open_balancer(tui)
         await tui.shows("the kernel has no IPVS", "not active on any node")
 
 
-async def test_setup_hint_is_shown_without_a_load_balancer() -> None:
+async def test_tab_is_hidden_without_a_load_balancer() -> None:
     async with running_tui(NARROW) as tui:
         await tui.press("5")
-        await tui.shows("No group has a load balancer")
+        assert tui.app.view.ID == "overview" and "Balancer" not in tui.text
 
 
 async def test_empty_table_is_repainted_when_only_its_placeholder_changes() -> None:
     async with running_tui(NARROW) as tui:
-        await tui.press("5")
+        await open_balancer(tui)
         await tui.shows("No group has a load balancer")
         table = tui.app.view.query_one(LiveTable)
         table.empty_text = "a late answer"

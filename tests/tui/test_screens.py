@@ -91,7 +91,7 @@ async def test_undo_is_one_request_and_command_log_lists_each_command() -> None:
 
 
 @pytest.mark.system
-async def test_toast_offers_the_remapped_undo_key_until_the_cluster_is_switched() -> None:
+async def test_message_offers_the_remapped_undo_key_until_the_cluster_is_switched() -> None:
     async with running_tui(NARROW, keys={"ui.undo": "left_square_bracket", "history.previous": "f5"}) as tui:
         await tui.select(f"node:{NODE1}")
         await tui.press("s")

@@ -206,6 +206,7 @@ MESSAGES: dict[str, str] = {
     "tui-override-stopped": "{name} is stopped",
     "tui-override-unmanaged": "{name} is unmanaged",
     "tui-override-no-expiry": "cleared",
+    "tui-no-incidents": "No incidents",
     "tui-command-log": "Command log",
     "tui-command-log-empty": "No commands in this session yet.",
     "tui-command-refused": "Refused: {reason}",

@@ -133,7 +133,7 @@ def test_hbctl_promotes_the_stale_node_and_discards_the_old_primary(c: DrbdClust
 @contextlib.asynccontextmanager
 async def open_tui(c: DrbdCluster, node: str) -> AsyncIterator[TuiDriver]:
     app = HbApp([str(c.socket_path(node))])
-    async with app.run_test(size=NARROW, notifications=True) as pilot:
+    async with app.run_test(size=NARROW) as pilot:
         tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), c.socket_path(node))  # the fake is not served
         await tui.select(f"group:{GROUP}")
         yield tui

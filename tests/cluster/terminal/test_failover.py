@@ -95,7 +95,7 @@ def test_narrow_tui_continues_through_the_tunnel_while_its_daemon_is_stopped() -
         tmux.shows("HEALTHY", "httpd")
         assert_switchover(c, tmux, "node2", ("node1", "s", "Standby node1"), "on node2")
         tmux.press_until("3", lambda screen: "RECEIVER" in screen)
-        tmux.until(lambda screen: bool(re.search(r"(?m)^[ >]node2 +✔", screen)))  # node2's own report
+        tmux.until(lambda screen: bool(re.search(r"(?m)^[ >] node2 +✔", screen)))  # node2's own report
         tmux.shows("via node1")
         node, samples = suspend_daemon(c, tmux, 3.9)
         assert (node, samples[-1][1].node) == ("node1", "node2"), "a status older than 3 s is replaced"

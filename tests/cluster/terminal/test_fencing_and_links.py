@@ -46,7 +46,7 @@ def test_fence_device_is_tested_added_tested_again_and_removed(pair: Cluster) ->
         tmux.press_until("4", lambda screen: "node1 has no fence device" in screen)
         tmux.press_until("a", has_dialog)
         tmux.press("C-u", *"lab")
-        tmux.shows(">fence_lab")
+        tmux.shows("> fence_lab")
         tmux.press("Enter")
         tmux.shows("port *")
         tmux.press_until("Down", lambda screen: "> port *" in screen)

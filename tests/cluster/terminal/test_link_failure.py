@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsen
 
 def matrix_rows(screen: str) -> dict[str, list[str]]:
     """Return each node's row of the link matrix, as words. Each node's cell starts with a symbol."""
-    return {match[1]: match[2].split() for match in re.finditer(r"(?m)^[ >](node\d) +(.+)$", screen)}
+    return {match[1]: match[2].split() for match in re.finditer(r"(?m)^[ >] (node\d) +(.+)$", screen)}
 
 
 def test_link_matrix_shows_the_direction_of_a_one_way_cut() -> None:

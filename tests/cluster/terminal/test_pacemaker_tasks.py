@@ -77,7 +77,7 @@ def open_wizard(tmux: Tmux, row: str) -> None:
 
 
 def turn_page(tmux: Tmux) -> None:
-    marker = re.compile(r">\d|> Starts after")
+    marker = re.compile(r"> ?\d|> Starts after")
     before = marker.findall(tmux.screen())
     tmux.press("PageDown")
     tmux.until(lambda screen: marker.findall(screen) not in ([], before))

@@ -40,9 +40,9 @@ def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> No
         reset_cluster(c)
         tmux.shows("HEALTHY", "httpd")
         cut_at = partition(c)
-        tmux.until(lambda screen: "██ PARTITION" in screen or "██ SPLIT-BRAIN" in screen)
+        tmux.until(lambda screen: "the other side is still" in screen or "██ SPLIT-BRAIN" in screen)
         elapsed = time.monotonic() - cut_at
-        print(f"the band came {elapsed:.2f} s after the cut; the bound is {BOUND_S} s")
+        print(f"the conflict was shown {elapsed:.2f} s after the cut; the bound is {BOUND_S} s")
         assert elapsed <= BOUND_S * BUSY_FACTOR + 2 * c.stalls.longest_ms(cut_at) / 1000
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
         tmux.press_until("!", lambda screen: "Recovery options" in screen)
@@ -68,7 +68,8 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         reset_cluster(c)
         tmux.shows("HEALTHY", "httpd")
         c.cut_heartbeats()
-        tmux.shows("██ PARTITION: node1 | node2", "node1 runs")
+        tmux.press_until("!", lambda screen: "Recovery options" in screen)
+        assert "██" not in tmux.screen()
         assert c.hbctl("node1", "alert", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
@@ -76,7 +77,7 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         assert "DEGRADED" in once.out and "DEGRADED" in c.hbctl("node1", "status").out
         assert alarms(c, "node1"), "an acknowledged alarm must remain active"
         c.heal()
-        tmux.hides("██")
+        tmux.shows("HEALTHY")
 
 
 @pytest.mark.slow

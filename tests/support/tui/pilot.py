@@ -134,7 +134,7 @@ async def running_tui(
         cluster = FakeCluster(status or healthy_status(), step_s)
         async with serving(cluster, socket):
             app = HbApp([str(socket)], role=role, keys=keys, glyphs=glyphs)
-            async with app.run_test(size=size, notifications=True) as pilot:
+            async with app.run_test(size=size) as pilot:
                 driver = TuiDriver(app, pilot, cluster, socket)
                 await driver.until(lambda: app.model.status is not None)
                 app.repaint()

@@ -30,7 +30,7 @@ TIMEOUT_S = 60.0
 POLL_S = 0.03
 DIALOG_CORNER = "╭"
 APPLY_BUTTON = "y Apply"
-SUCCESS_TEXTS = ("Done after", "Configuration applied")  # in the toast
+SUCCESS_TEXTS = ("Done after", "Configuration applied")  # in the message row
 MOUSE_BUTTONS = {"left": 0, "middle": 1, "right": 2}  # xterm's codes
 DOUBLE_CLICK_S = 0.5  # Textual's limit for the time between two clicks
 _HEADER = re.compile(r"(?:(?P<phase>live|stale) (?P<age>[\d.]+) s +)?(?:[A-Z]+  )?via (?P<node>\S+)")
@@ -61,7 +61,7 @@ def has_dialog(screen: str) -> bool:
 
 def get_selected_rows(screen: str) -> list[str]:
     """Return the lines that carry a table's cursor mark, without the pane to their right."""
-    return [match[1] for match in re.finditer(r"(?:^|│) ?>([^│\n]*)", screen, re.MULTILINE)]
+    return [match[1] for match in re.finditer(r"(?:^|│) ?> ?([^│\n]*)", screen, re.MULTILINE)]
 
 
 def _read_field(screen: str) -> str:
@@ -71,7 +71,7 @@ def _read_field(screen: str) -> str:
 
 
 def _has_succeeded(screen: str) -> bool:
-    """True if a toast reports success, and it is not an earlier one behind the confirmation dialog."""
+    """True if a message reports success, and it is not an earlier one behind the confirmation dialog."""
     is_open = "$ hbctl" in screen and any(text in screen for text in ("Esc Cancel", "Esc Close"))
     return APPLY_BUTTON not in screen and not is_open and any(text in screen for text in SUCCESS_TEXTS)
 

@@ -77,7 +77,9 @@ def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None
         saved = path.read_text()
         path.write_text(f"{saved}key node.stanby f5\n")
         with Tmux([str(socket)], NARROW) as tmux:
-            tmux.shows("httpd", "R Standby", "node.standby?")
+            tmux.shows("httpd", "R Standby")
+            tmux.press_until("@", lambda screen: "node.standby?" in screen)
+            tmux.press_until("Escape", lambda screen: "R Standby" in screen)
             for key, text in (
                 ("Space", "Actions for"),
                 ("?", "Type to search"),

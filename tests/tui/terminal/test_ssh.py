@@ -28,7 +28,7 @@ pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ssh-agent", "ps", "
 @contextlib.asynccontextmanager
 async def connected_tui(place: SshNode) -> AsyncIterator[TuiDriver]:
     app = HbApp(["node1"])
-    async with app.run_test(size=NARROW, notifications=True) as pilot:
+    async with app.run_test(size=NARROW) as pilot:
         yield TuiDriver(app, pilot, FakeCluster(healthy_status()), place.dir)
 
 

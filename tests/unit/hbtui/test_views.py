@@ -226,12 +226,14 @@ def test_failed_groups_are_expanded_unless_that_hides_a_group() -> None:
 
 
 @given(st.integers(6, 60), st.integers(0, 40), st.integers(1, 400), st.integers(0, 8))
-def test_every_row_is_shown_if_it_fits_beside_one_failover_line(
+def test_every_row_is_shown_if_it_fits_and_a_failover_moves_no_table(
     height: int, nodes: int, groups: int, lines: int
 ) -> None:
     nodes_height, groups_height = overview.split_height(height, nodes, groups, lines)
-    assert nodes_height + groups_height <= height - (2 if lines else 0)
-    if 1 + nodes + 2 + groups + (2 if lines else 0) <= height:
+    fits = 1 + nodes + 2 + groups <= height
+    assert nodes_height + groups_height <= height - (2 if lines and not fits else 0)
+    assert nodes_height == overview.split_height(height, nodes, groups, 0)[0]
+    if fits:
         assert nodes_height == 1 + nodes and groups_height >= 2 + groups
 
 

@@ -175,7 +175,7 @@ async def _run_tour(
         app = HbApp(targets, glyphs=UNICODE, user_settings=TuiSettings(theme=theme))
         app.model.clock = clock.monotonic
         recorder = Recorder(app, tour.state, format_screen)
-        async with app.run_test(size=tour.size, notifications=True), asyncio.timeout(TIMEOUT_S):
+        async with app.run_test(size=tour.size), asyncio.timeout(TIMEOUT_S):
             await recorder.settle()
             for _ in range(4):  # enough statuses to confirm a partition and to begin the sparklines
                 clock.now += BUCKET_S / 4

@@ -77,7 +77,7 @@ async def visit_commands(tui: Recorder) -> None:
     await tui.press("s")
     await tui.capture("standby")
     await tui.press("y")
-    await tui.capture("toast")
+    await tui.capture("message")
     await tui.call(tui.app.clear_notifications)
     await tui.press("@")
     await tui.capture("command log")

@@ -18,7 +18,6 @@ from textual.app import App
 from textual.color import Color
 from textual.geometry import Region
 from textual.strip import Strip
-from textual.widget import Widget
 
 COLORS = ("success", "warning", "error", "primary", "secondary")
 BACKGROUNDS = ("background", "surface", "panel")
@@ -49,8 +48,7 @@ def _list_shown_regions(app: App[Any]) -> list[Region]:
     screen = app.screen
     if screen.styles.background.a == 1:
         return [screen.region]
-    widgets: list[Widget] = [*screen.displayed_children, *screen.query("Toast")]
-    return [widget.region for widget in widgets if widget.visible]
+    return [widget.region for widget in screen.displayed_children if widget.visible]
 
 
 def _iter_notes(strip: Strip, palette: _Palette) -> Iterator[str]:
