@@ -141,6 +141,7 @@ async def test_patroni_template_keeps_both_checks_on_the_policy_page(
         await tui.until(lambda: "8008/primary" in tui.text and "8008/health" in tui.text)
         await tui.press("ctrl+r")
         assert (await tui.wait_for_preview()).operation.command == request
+        await tui.until(lambda: "loses power" in tui.text)
 
 
 async def test_drbd_template_suggests_the_resource_and_its_device(
