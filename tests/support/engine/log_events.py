@@ -29,7 +29,7 @@ config-mismatch         info     config   node
 config-in-sync          info     config   node
 peer-two-way            info     node     node
 peer-one-way            warning  node     node
-peer-lost               error    node     node
+peer-lost               error    node     node seconds
 peer-not-seen           error    node     node
 peer-left-cleanly       info     node     node
 stalled                 warning  node     ms
@@ -55,7 +55,7 @@ status-not-stopped      warning  failure  group resource detail
 probe-failed            warning  failure  group resource detail
 stray-copy              error    failure  group resources
 restarting-in-order     warning  stop     group resources
-stop-failed             error    failure  group resource detail
+stop-failed             error    failure  group resource detail last
 stop-blocked            error    failure  group resource
 claiming                warning  move     group row
 takeover-canceled       warning  other    group row
