@@ -24,8 +24,8 @@ from textual.widgets import Button
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
-from hbcore.api.requests.inventory import DescribeGroup, ListInventory
-from hbcore.api.schema.inventory import GroupConfigInfo
+from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
+from hbcore.api.schema.inventory import GroupConfigInfo, GroupDefaults
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys
@@ -43,9 +43,9 @@ from hbtui.wizard.resources import (
     ADDRESS_KEY,
     ARGUMENT,
     DRBD_KEY,
+    POLICY,
     SERVERS_KEY,
     SERVICE_KEY,
-    URL_KEY,
     Problems,
     WizardResource,
     parse_spec,
@@ -181,6 +181,9 @@ class GroupWizard(ModalScreen[None]):
         self._fence_agents_loaded = asyncio.Event()
         self._validation_timer: Timer | None = None
         self._validated_request: ChangeRequest | None = None  # the one whose findings are shown
+        self._defaults_query: ListGroupDefaults | None = None  # the one that `_defaults` answers
+        self._defaults: GroupDefaults | None = None
+        self._defaults_lock = asyncio.Lock()
 
     def begin_draft(self, group: str, config: GroupConfigInfo | None) -> GroupDraft:
         has_checks = self.model.source.has_option("check")
@@ -292,6 +295,28 @@ class GroupWizard(ModalScreen[None]):
             self._fields.clear()
             self.notice = agent.problem.text if agent.problem is not None else self.notice
 
+    @work(group="defaults")
+    async def load_defaults(self) -> None:
+        """Show what the page's empty fields stand for. The node gets one query at a time, and none twice in a row."""
+        async with self._defaults_lock:
+            if not self.is_active or self.page == "basics" or len(self.form.fields) == 1:  # a bare address
+                return
+            if (query := self.draft.build_defaults_query()) != self._defaults_query:
+                with contextlib.suppress(ControlError):  # the fields then only say "default"
+                    self._defaults = await self.model.get_client(self.model.source.target).query(query)
+                    self._defaults_query = query
+        async with self.content.lock:  # not while `show_page` replaces the form
+            self.form.show_defaults(self.find_defaults())
+
+    def find_defaults(self) -> dict[str, str]:
+        """Return the defaults of the current page by field key, or none if the draft has changed since the query."""
+        if self._defaults is None or self._defaults_query != self.draft.build_defaults_query():
+            return {}
+        for resource, policy in zip(self.draft.resources, self._defaults.members, strict=True):
+            if resource is self.page:
+                return {POLICY + key: value for key, value in policy.items()}
+        return self._defaults.options
+
     # -- Pages ---------------------------------------------------------------------------------------------------------
 
     @property
@@ -371,6 +396,7 @@ class GroupWizard(ModalScreen[None]):
                 self.set_focus(self.template_table)
             elif focus:
                 self.form.focus_field(next(iter(self.find_errors(page)), ""))
+        self.load_defaults()
         self.schedule_validation()
 
     def store_form(self) -> None:
@@ -607,9 +633,6 @@ class GroupWizard(ModalScreen[None]):
         if self.resource is not None and 0 <= (index := resources.index(self.resource) + direction) < len(resources):
             resources.remove(self.resource)
             resources.insert(index, self.resource)
-            self.draft.update_check_urls()
-            if url := self.resource.values.get(URL_KEY):
-                self.form.set_values({URL_KEY: url})
             self.note_edit()
             self.place_cursors()
 
@@ -621,7 +644,6 @@ class GroupWizard(ModalScreen[None]):
         elif self.resource is not None:
             index = resources.index(self.resource)
             del resources[index]
-            self.draft.update_check_urls()
             self.page = resources[min(index, len(resources) - 1)]
             await self.show_page(self.page, focus=not self.resource_table.has_focus)
             self.note_edit()
@@ -658,6 +680,7 @@ class GroupWizard(ModalScreen[None]):
         """
         self.show_problems()
         self.paint()
+        self.load_defaults()
         partial_draft = self.build_partial_draft()
         if self.is_validating or partial_draft is None or not self.is_active or not self.draft.is_edited:
             return

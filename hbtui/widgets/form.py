@@ -178,6 +178,7 @@ class ChoiceInput(Select[str], inherit_bindings=False):
         labels = field.options
         labels.setdefault(value, value)  # a configured value that is not among the choices must survive an edit
         self.choices = list(labels)
+        self._labels = labels
         options = [(Content(label), choice) for choice, label in labels.items()]
         super().__init__(options, value=value, allow_blank=False, compact=True)
 
@@ -190,6 +191,18 @@ class ChoiceInput(Select[str], inherit_bindings=False):
             arrow.update(get_glyphs(self).expanded)
         for overlay in self.query(OptionList):
             use_plain_scrollbar(overlay)
+
+    def set_default_label(self, label: str) -> None:
+        """Change the label of the empty value."""
+        if self._labels[""] == label:
+            return
+        self._labels[""] = label
+        value = self.value
+        with self.prevent(Select.Changed):
+            self.set_options((Content(text), choice) for choice, text in self._labels.items())
+            self.value = value
+            # An unchanged value would keep its old label on the screen.
+            self.mutate_reactive(Select.value)  # type: ignore[misc]
 
     def action_cycle(self, step: int) -> None:
         self.value = self.choices[(self.choices.index(str(self.value)) + step) % len(self.choices)]
@@ -225,6 +238,12 @@ class AdvancedToggle(Toggle):
     """The heading that expands and collapses the advanced fields."""
 
     BINDINGS = [Binding("enter", "switch", show=False)]
+
+    def show_count(self, count: int) -> None:
+        self.display = count > 0
+        if (text := format_message("tui-field-advanced", count=count)) != self.text:
+            self.text = text
+            self.refresh()
 
     def render(self) -> Content:
         glyphs = get_glyphs(self)
@@ -267,6 +286,14 @@ class FormRow(VerticalGroup):
             self.input.value, self.input.cursor_position = value, len(value)
         elif value in self.input.choices:
             self.input.value = value
+
+    def show_default(self, value: str) -> None:
+        """Show the value that applies while the field is empty; "" if it is unknown."""
+        text = format_message("tui-field-default", value=value) if value else ""
+        if isinstance(self.input, TextInput):
+            self.input.placeholder = text or self.field.placeholder
+        elif isinstance(self.input, ChoiceInput) and self.input.is_mounted and "" in self.field.options:
+            self.input.set_default_label(text or self.field.options[""])
 
     def show_problem(self, error: str, warning: str) -> None:
         """Show an error or warning below the input. "required" goes beside it, so that the rows do not move."""
@@ -435,6 +462,7 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         self.help_line = HelpLine(self)
         self._advanced_toggle = AdvancedToggle("", False)
         self._values: dict[str, str] = {}
+        self._defaults: Mapping[str, str] = {}
         self._edited_keys: set[str] = set()
         self._advanced_keys: set[str] = set()
         self._define_fields(fields, values or {})
@@ -458,6 +486,11 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         for key, value in values.items():
             if self.store_value(key, value) and key in self.rows:
                 self.rows[key].show_value(value)
+
+    def show_defaults(self, defaults: Mapping[str, str]) -> None:
+        """Show, by key, the values that apply to fields that are left empty."""
+        self._defaults = defaults
+        self._update_rows()
 
     def store_value(self, key: str, value: str) -> bool:
         """Record a field's value and clear its error. Return False if the value is unchanged."""
@@ -530,9 +563,7 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
     def compose(self) -> ComposeResult:
         self.rows = {}
         self.help_line = HelpLine(self)
-        self._advanced_toggle = AdvancedToggle(
-            format_message("tui-field-advanced", count=len(self._advanced_keys)), self._advanced_toggle.is_on
-        )
+        self._advanced_toggle = AdvancedToggle("", self._advanced_toggle.is_on)
         basic_rows = self._build_rows(advanced=False)
         advanced_rows = self._build_rows(advanced=True) if self._advanced_toggle.is_on else []
         self._update_rows()
@@ -562,9 +593,10 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
 
     def _update_rows(self) -> None:
         applicable = {field.key for field in self._list_applicable_fields()}
-        self._advanced_toggle.display = bool(self._advanced_keys & applicable)
+        self._advanced_toggle.show_count(len(self._advanced_keys & applicable))
         for key, row in self.rows.items():
             row.display = key in applicable and (key not in self._advanced_keys or self._advanced_toggle.is_on)
+            row.show_default(self._defaults.get(key, ""))
             row.show_problem(self.errors.get(key, ""), self.warnings.get(key, ""))
 
     def _expand_advanced(self) -> None:

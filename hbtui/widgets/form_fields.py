@@ -9,11 +9,10 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
-from urllib.parse import urlsplit
 
 from msgspec import Struct
 
-from hbcore.api.client.public import is_secret_name, parse_duration_ns
+from hbcore.api.client.public import is_check_url, is_secret_name, parse_duration_ns
 from hbcore.api.schema.agents import AgentDetails, AgentParameter
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
@@ -71,13 +70,8 @@ validate_port = build_range_validator(1, 65535)
 
 
 def validate_url(value: str) -> str | None:
-    """Accept an HTTP or HTTPS URL."""
-    try:
-        url = urlsplit(value)
-        valid = url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0 and " " not in value
-    except ValueError:
-        valid = False
-    return None if valid else format_message("tui-field-url")
+    """Accept the URL or path of an HTTP check."""
+    return None if is_check_url(value) else format_message("tui-field-url")
 
 
 def build_parameter_fields(agent: AgentDetails, *, prefix: str = "", common: Container[str] = ()) -> list[FormField]:

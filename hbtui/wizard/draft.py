@@ -12,29 +12,27 @@ from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from hbcore.api.client.public import AFTER, GROUP_OPTIONS
+from hbcore.api.client.public import AFTER, GROUP_OPTIONS, is_secret_name, mask_secrets
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, ResourceAddition
+from hbcore.api.requests.inventory import ListGroupDefaults, PlannedResource
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
 from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS, ResourceCatalog
 from hbtui.wizard.resources import (
     ADDRESS_AGENTS,
-    BALANCER_AGENT,
     CHECK,
+    DEFAULT_CHECK_PATH,
     DEVICE_KEY,
     DRBD_KEY,
-    LOOPBACK_URL,
     POLICY,
     SERVERS_KEY,
     SERVICE_KEY,
-    URL_KEY,
     Problems,
     WizardResource,
     build_check_values,
     load_resource,
     parse_spec,
-    propose_url,
     select_values,
 )
 from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_part, find_database_dir
@@ -108,7 +106,6 @@ class GroupDraft:
         defaults = {"name": _choose_name(template.name, used_names), **template.options}
         entered = {key: value for key, value in self.options.items() if value != self._default_options.get(key, "")}
         self.template, self.options, self._default_options = template, defaults | entered, defaults
-        self.update_check_urls()
 
     def add_resource(self, resource: WizardResource) -> int:
         """Insert an address after the last address, or append any other resource. Return its index."""
@@ -116,7 +113,6 @@ class GroupDraft:
         earliest = 1 if self._keeps_first_resource else 0
         index = max(addresses, default=earliest) if resource.kind == "address" else len(self.resources)
         self.resources.insert(index, resource)
-        self.update_check_urls()
         return index
 
     @property
@@ -136,14 +132,11 @@ class GroupDraft:
         """Store the values of a resource's fields, and adjust the defaults that depend on them.
 
         The file system type switches between ext4 and nfs to suit the device, and an agent's data directory follows
-        the mount point of its disk. See also `update_check_urls` and `update_mount_point`.
+        the mount point of its disk. See also `update_mount_point`.
         """
         old = resource.arguments
         resource.values |= values
         new = resource.arguments
-        if f"{CHECK}kind" in values and values.get(URL_KEY) == LOOPBACK_URL:  # the field's default, not a choice
-            resource.proposed_url = LOOPBACK_URL
-        self.update_check_urls()
         self.update_mount_point()
         if resource.kind != "disk" or resource.original is not None:
             return
@@ -165,22 +158,6 @@ class GroupDraft:
             disk.values["arg.directory"] = directory
             disk.problems = None
         self._proposed_mount_point = directory
-
-    def update_check_urls(self) -> None:
-        """Point the resources' new HTTP checks at the current virtual IP, unless the user has chosen another host."""
-        for resource in self.resources:
-            if resource.has_proposed_url:
-                path = resource.values[URL_KEY].removeprefix(resource.proposed_url)
-                resource.proposed_url = self._propose_url(resource)
-                resource.values[URL_KEY] = resource.proposed_url + path
-
-    def _propose_url(self, resource: WizardResource) -> str:
-        """Return the URL of the first virtual IP that is up when the resource starts, or else LOOPBACK_URL."""
-        # A load balancer would pass the request on to its real servers.
-        if any(other.program == BALANCER_AGENT for other in self.resources):
-            return LOOPBACK_URL
-        earlier = self.resources[: self.resources.index(resource)]
-        return propose_url(next((other.address for other in earlier if other.address), ""))
 
     def fill_drbd_device(self, volume: WizardResource, devices: Mapping[str, Sequence[str]]) -> None:
         """Give the new file system that follows a DRBD resource its first device, unless another one was entered.
@@ -209,8 +186,7 @@ class GroupDraft:
         values, prefix = (resource.values, CHECK) if resource else (self.options, self.check_prefixes[0])
         may_serve_http = resource is None or resource.title.removesuffix(".service") in WEB_SERVERS
         if not values.get(f"{prefix}kind") and not self.is_edited and may_serve_http:
-            values |= build_check_values({"http": LOOPBACK_URL}, prefix)
-            self.update_check_urls()
+            values |= build_check_values({"http": DEFAULT_CHECK_PATH}, prefix)
         return resource, prefix + (values.get(f"{prefix}kind") or "kind")
 
     # -- Changes by others ---------------------------------------------------------------------------------------------
@@ -233,7 +209,6 @@ class GroupDraft:
                 draft.options[prefix + setting] = value
         draft.resources = self._rebase_resources(self.config, draft.resources) or draft.resources
         draft.is_edited = self.is_edited
-        draft.update_check_urls()
         return draft
 
     def _rebase_resources(self, old: GroupConfigInfo, current: Sequence[WizardResource]) -> list[WizardResource]:
@@ -256,7 +231,6 @@ class GroupDraft:
                 position += 1
             elif (successor := successors[item.original.name]) is not None:
                 successor.values |= _compare(item.original.values, item.values)
-                successor.proposed_url = item.proposed_url
                 if (item.kind, item.agent) != (item.original.kind, item.original.agent):
                     successor.kind, successor.agent, successor.values = item.kind, item.agent, item.values
                 position = resources.index(successor) + 1
@@ -292,6 +266,18 @@ class GroupDraft:
             set=replaced,
             start_order=[] if kept == sorted(kept, key=names.index) else kept,
         )
+
+    def build_defaults_query(self) -> ListGroupDefaults:
+        """Return the query for the values of the fields that are left empty. It contains no secrets."""
+        resources = [
+            PlannedResource(
+                spec=mask_secrets(item.spec), is_new=item.original is None or item.original.program != item.program
+            )
+            for item in self.resources
+        ]
+        keys = [key for key in self.options if key in ("exclusive", "clone") or key.startswith(META_PREFIX)]
+        options = {key: self.options[key] for key in keys if self.options[key] and not is_secret_name(key)}
+        return ListGroupDefaults(resources=resources, is_new=self.config is None, options=options)
 
     def _build_settings(self, old_options: Mapping[str, str], *, by_name: bool) -> GroupSettings:
         changed = _compare(old_options, self.options)

@@ -19,8 +19,8 @@ from hbtui.wizard.resources import (
     ADDRESS_KEY,
     ARGUMENT,
     CHECK,
+    DEFAULT_CHECK_PATH,
     DRBD_KEY,
-    LOOPBACK_URL,
     POLICY,
     SERVERS_KEY,
     SERVICE_KEY,
@@ -66,8 +66,8 @@ def build_policy_fields(
     if has_option("check"):
         for prefix in draft.check_prefixes:
             kind = FormField("kind", "Group check", help="Runs on every node. The group leaves a node where it fails.")
-            url = FormField("http", "URL", default=LOOPBACK_URL,
-                            help="Must answer with a success status. Use 127.0.0.1, not the virtual IP.")  # fmt: skip
+            url = FormField("http", "URL or path", default=DEFAULT_CHECK_PATH,
+                            help="Must answer with a success status. A path is requested from 127.0.0.1.")  # fmt: skip
             fields += [*_build_check_fields(kind, url, prefix), _build_leader_field(prefix)]
     for option in GROUP_OPTIONS.values():
         if has_option(option.name):
@@ -179,7 +179,7 @@ def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str
     }
     targets = (
         replace(url_field, validate=validate_url),
-        FormField("tcp", "Port", example="127.0.0.1:80", help="[HOST:]PORT that must accept a connection."),
+        FormField("tcp", "Port", example="80", help="[HOST:]PORT that must accept a connection."),
         FormField("run", "Command", example="killall -0 haproxy", help="Must exit with 0. It is run without a shell."),
         FormField("systemd", "Unit", help="A systemd unit that must be active, such as haproxy."),
         FormField("link", "Interface", example="eth1", help="The interface that must have a carrier."),
@@ -188,7 +188,7 @@ def _build_check_fields(kind_field: FormField, url_field: FormField, prefix: str
     tuning = (
         FormField("interval", "Check interval", hint="2s", validate=validate_duration,
                   help="The time between checks."),
-        FormField("timeout", "Check timeout", hint="2s", validate=validate_duration,
+        FormField("timeout", "Check timeout", hint="the interval", validate=validate_duration,
                   help="By default, the interval."),
         FormField("fall", "Fails after", hint="2", validate=threshold,
                   help="Consecutive failures before it counts as failing."),
@@ -212,10 +212,12 @@ def build_resource_fields(
 ) -> list[FormField]:
     """Return a resource's arguments, check and policy. An agent's rarely used parameters come last."""
     arguments = _build_argument_fields(resource, catalog)
+    if resource.kind == "address" and not (has_meta and resource.original):  # only one in a CIB can have settings
+        return arguments
     kind = FormField("kind", "Health check", help="Notices a service that runs but no longer answers.")
     url = FormField(
-        "http", "URL", default=LOOPBACK_URL,
-        help="Must answer with a success status. Use an address on which this service listens.",
+        "http", "URL or path", default=DEFAULT_CHECK_PATH,
+        help="Must answer with a success status. A path is requested from the virtual IP.",
     )  # fmt: skip
     settings = [*(_build_check_fields(kind, url, CHECK) if has_checks else ()), *_build_resource_policy_fields()]
     if has_meta:

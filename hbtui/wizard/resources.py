@@ -20,8 +20,7 @@ ResourceKind = Literal["address", "drbd", "disk", "agent", "service", "balancer"
 ARGUMENT, POLICY, CHECK = "arg.", "policy.", "check."  # the prefixes of field keys
 ADDRESS_KEY, SERVICE_KEY, SERVERS_KEY = f"{ARGUMENT}address", f"{ARGUMENT}service", "servers"
 DEVICE_KEY, DRBD_KEY = f"{ARGUMENT}device", f"{ARGUMENT}resource"
-URL_KEY = f"{CHECK}http"
-LOOPBACK_URL = "http://127.0.0.1/"
+DEFAULT_CHECK_PATH = "/"
 CHECK_KINDS = ("http", "tcp", "run", "systemd", "link")
 ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
 AGENT_CLASSES = ("ocf:", "stonith:")  # those with named parameters and metadata
@@ -49,7 +48,6 @@ class WizardResource:
         name: The configured resource's name, or "".
         verbatim_spec: The configured resource's spec, or "".
         problems: The result of the nodes' validation, or None if they have not validated the current values.
-        proposed_url: The URL that the wizard has last proposed for its HTTP check.
     """
 
     kind: ResourceKind
@@ -59,7 +57,6 @@ class WizardResource:
     name: str = ""
     verbatim_spec: str = ""
     problems: Problems | None = None
-    proposed_url: str = LOOPBACK_URL
 
     @property
     def arguments(self) -> dict[str, str]:
@@ -86,20 +83,6 @@ class WizardResource:
     def program(self) -> str:
         """The agent, script or unit that runs it; for a bare address, that address."""
         return self.spec.partition("::")[0]
-
-    @property
-    def address(self) -> str:
-        """Its virtual IP as it was entered, or "" if it has none."""
-        if self.kind == "agent" and self.agent.rpartition(":")[2] in ADDRESS_AGENTS:
-            return self.arguments.get("ip") or self.arguments.get("ipv6addr", "")
-        return self.values.get(ADDRESS_KEY, "") if self.kind == "address" else ""
-
-    @property
-    def has_proposed_url(self) -> bool:
-        """True if it has a new HTTP check of `proposed_url`, or of a path below that."""
-        if self.original is not None and URL_KEY in self.original.values:
-            return False
-        return self.values.get(URL_KEY, "").startswith(self.proposed_url)
 
     @property
     def title(self) -> str:
@@ -145,21 +128,6 @@ def load_resource(spec: str, config: ResourceConfigInfo) -> WizardResource:
     original.values |= {POLICY + key: value for key, value in config.policy.items()}
     original.values |= build_check_values(config.check, CHECK)
     return WizardResource(original.kind, original.agent, dict(original.values), original)
-
-
-def propose_url(address: str) -> str:
-    """Return the URL of a web server on a virtual IP such as 192.0.2.10/24/eth0, or LOOPBACK_URL if that is unusable.
-
-    The virtual IP is preferred because the server may listen only there, and another one on the loopback address.
-    """
-    if not is_address(address):
-        return LOOPBACK_URL
-    ip = ip_address(address.partition("/")[0])
-    if ip.version == 4:
-        return f"http://{ip}/"
-    if ip.is_link_local:  # it would need a zone
-        return LOOPBACK_URL
-    return f"http://[{ip}]/"
 
 
 def is_address(text: str) -> bool:

@@ -7,7 +7,14 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from hbtui.wizard.resources import BALANCER_AGENT, DISK_AGENT, DRBD_AGENT, LOOPBACK_URL, ResourceKind, WizardResource
+from hbtui.wizard.resources import (
+    BALANCER_AGENT,
+    DEFAULT_CHECK_PATH,
+    DISK_AGENT,
+    DRBD_AGENT,
+    ResourceKind,
+    WizardResource,
+)
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
@@ -27,7 +34,7 @@ PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
     "drbd": ("drbd", DRBD_AGENT, {}),
     "disk": ("disk", DISK_AGENT, {"arg.directory": DEFAULT_MOUNT_POINT, "arg.fstype": "ext4"}),
     "database": ("service", "", {}),
-    "web": ("service", "", {"check.kind": "http", "check.http": LOOPBACK_URL}),
+    "web": ("service", "", {"check.kind": "http", "check.http": DEFAULT_CHECK_PATH}),
     "service": ("service", "", {}),
     "balancer": ("balancer", BALANCER_AGENT, {"arg.file": "ldirectord.cf"}),
 }

@@ -22,7 +22,7 @@ from hbtui.views.formatting import split_names
 from hbtui.widgets.form import Form, FormField
 from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
 from hbtui.wizard.catalog import WEB_SERVERS
-from hbtui.wizard.resources import LOOPBACK_URL, propose_url
+from hbtui.wizard.resources import DEFAULT_CHECK_PATH
 from screens.setup.flow import (
     REMEMBER_FIELD,
     SUDO_FIELD,
@@ -102,10 +102,10 @@ def build_service_fields(networks: Sequence[str], services: Sequence[str]) -> li
                   help="The systemd units to run where the virtual IP is, separated by spaces."),
         FormField("check", "Health check", kind="choice", choices=[("", _("none")), ("http", "HTTP"), ("tcp", "TCP")],
                   visible_if=lambda v: bool(v["services"]), help="Notices a service that runs but no longer answers."),
-        FormField("http", "URL", default=LOOPBACK_URL, required=True, validate=validate_url,
+        FormField("http", "URL or path", default=DEFAULT_CHECK_PATH, required=True, validate=validate_url,
                   visible_if=lambda v: bool(v["services"]) and v["check"] == "http",
-                  help="Must answer with a success status. Use an address on which this service listens."),
-        FormField("tcp", "Port", example="127.0.0.1:80", required=True,
+                  help="Must answer with a success status. A path is requested from the virtual IP."),
+        FormField("tcp", "Port", example="80", required=True,
                   visible_if=lambda v: bool(v["services"]) and v["check"] == "tcp",
                   help="[HOST:]PORT that must accept a connection."),
         FormField("name", "Group name", "automatic", visible_if=lambda v: bool(v["address"] or v["services"])),
@@ -154,22 +154,16 @@ class CreateClusterFlow(ProvisionFlow):
         self.progress = RunStep(self, self.create, _("Start"), _("Open dashboard"))
         self.servers: Sequence[str] = ()  # the names of the nodes that are not witnesses
         self._proposed_check = ""
-        self._proposed_url = LOOPBACK_URL
         checks = CheckStep(self, self.check_hosts, _("Checks"))
         self.steps = [self.hosts, checks, self.service, self.protection, self.review, self.progress]
 
     @on(Form.Changed)
     def propose_check(self, event: Form.Changed) -> None:
-        """Select the HTTP check for a web server and point it at the virtual IP, unless the user chose otherwise."""
+        """Select the HTTP check for a web server, unless the user chose otherwise."""
         values = self.service.form.values
         if event.key == "services" and values["services"] and values["check"] == self._proposed_check:
             self._proposed_check = "http" if find_web_server(values["services"].split()) else ""
             self.service.form.set_values({"check": self._proposed_check})
-            values = self.service.form.values
-        if event.key in ("address", "services", "check") and values["http"].startswith(self._proposed_url):
-            path = values["http"].removeprefix(self._proposed_url)
-            self._proposed_url = propose_url(values["address"])
-            self.service.form.set_values({"http": self._proposed_url + path})
 
     def build_host_options(self) -> SetupOptions:
         values = self.hosts.form.values

@@ -330,11 +330,15 @@ def _render_check_table() -> str:
     duration, count = f"duration, at least {format_time(checks.MIN_TIME_NS)}", f"1 to {checks.MAX_THRESHOLD}"
     rows = {
         "http": (
-            "URL",
+            "URL or path",
             NO_DEFAULT,
             "Passes if a GET request returns a status below 400. Certificates are not verified",
         ),
-        "tcp": ("`HOST:PORT`", NO_DEFAULT, "Passes if the connection is accepted"),
+        "tcp": (
+            "`[HOST:]PORT`",
+            NO_DEFAULT,
+            "Passes if the connection is accepted. As in a URL, the [host is optional](../guide/checks.md)",
+        ),
         "run": ("command", NO_DEFAULT, "Passes if the command exits with status 0. Quotes work, but there is no shell"),
         "systemd": ("unit", NO_DEFAULT, "Passes if the unit is active"),
         "link": ("interface", NO_DEFAULT, "Passes if the interface is up and has a carrier"),

@@ -85,6 +85,7 @@ async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
         for page in wizard.pages[1:]:
             await tui.press("pagedown")
             assert wizard.page == page and "hunter2" not in tui.text
+        await tui.until(lambda: "false (default)" in tui.text)
         assert wizard.draft.build_request() == EditGroup(group="web")
 
         await tui.click("Resources")
@@ -123,7 +124,7 @@ async def test_health_check_is_added_in_ascii_to_a_group_that_changes_meanwhile(
         await tui.press("space")
         assert tui.text.isascii(), tui.text
         await tui.press("escape", "ctrl+r")
-        settings = GroupSettings(resource_check=[("httpd", "http=http://192.168.100.100/")])
+        settings = GroupSettings(resource_check=[("httpd", "http=/")])
         assert (await tui.wait_for_preview()).operation.command == EditGroup(group="web", settings=settings)
 
 

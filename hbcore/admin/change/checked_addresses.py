@@ -1,6 +1,7 @@
 """Detect a change that takes a virtual IP away from a health check.
 
 Such a check fails on every node, or tests another server. The rule applies to commands and to manual edits alike.
+It never affects a check that names no host, which follows its group's address.
 """
 
 from __future__ import annotations

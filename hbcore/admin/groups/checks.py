@@ -50,7 +50,7 @@ def parse_target(changes: CheckChanges) -> CheckData:
         raise ControlError("options-conflict", options=TARGET_OPTIONS)
     if any(MASK in value for value in target.values()):
         raise ControlError("group-masked", mask=MASK)
-    return {"tcp": f"127.0.0.1:{target['tcp']}"} if target.get("tcp", "").isdigit() else target
+    return target
 
 
 def update_definition(old: CheckData, changes: CheckChanges) -> CheckData:

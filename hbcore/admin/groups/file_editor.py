@@ -444,7 +444,7 @@ class GroupFileEditor:
         policies: dict[int, Policy] = {}
         for item in changed:
             resource = lines[group].resources[indexes[item.word]]
-            advised = _read_advised_timeouts(resource, is_exclusive, self._context.config_dir) if item in new else {}
+            advised = read_advised_timeouts(resource, is_exclusive, self._context.config_dir) if item in new else {}
             policies[indexes[item.word]] = advised | (policy or {})
         for index, values in settings.parse_policy_options(given.policy, self.list_members(group)).items():
             policies[index] = policies.get(index, {}) | values
@@ -624,7 +624,7 @@ def _refuse_bad_spec(spec: str) -> Iterator[None]:
         raise ControlError(error.code, **error.message_args) from None
 
 
-def _read_advised_timeouts(resource: Resource, is_exclusive: bool, config_dir: Path) -> Policy:
+def read_advised_timeouts(resource: Resource, is_exclusive: bool, config_dir: Path) -> Policy:
     """Return the timeouts of an OCF agent or systemd unit that exceed the defaults."""
     agent = find_agent(resource, AgentPaths(config_dir)) if resource.address is None else None
     if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
-from hbcore.admin.groups import cib_editor
+from hbcore.admin.groups import cib_editor, protection
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import ignore_unknown, make_rename_note
 from hbcore.api.errors import ControlError
@@ -17,7 +17,9 @@ from hbcore.pacemaker.cib import groups
 @plan_change.register
 def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
+    old = editor.config
     editor.add_group(request)
+    editor.notes += protection.list_hbcored_notes(old, editor.config)
     plan = editor.plan()
     if plan.running_on and not request.settings.prefer:  # a running service has its data on that node
         return plan_add(replace(request, settings=replace(request.settings, prefer=plan.running_on[0])), context)
@@ -39,7 +41,9 @@ def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
             raise
         editor.notes.append(make_rename_note(request, "hbcore.yaml"))
     else:
+        old = editor.config
         editor.edit_group(group, request)
+        editor.notes += protection.list_hbcored_notes(old, editor.config)
     return editor.plan()
 
 
@@ -53,7 +57,12 @@ def plan_remove(request: RemoveGroup, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def plan_pacemaker_add(request: AddGroup, context: AdminContext) -> ChangePlan:
-    return plan_cib_change(context, lambda draft: cib_editor.add_group(draft, request))
+    def add(draft: CibDraft) -> str:
+        group = cib_editor.add_group(draft, request)
+        draft.notes.extend(protection.list_pacemaker_notes(draft.cib, group))
+        return group
+
+    return plan_cib_change(context, add)
 
 
 @plan_pacemaker_change.register

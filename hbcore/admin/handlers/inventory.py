@@ -10,10 +10,11 @@ from hbcore.admin.change import cib
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, answer_query
-from hbcore.admin.groups import cib_editor, file_editor
+from hbcore.admin.groups import cib_editor, defaults, file_editor
 from hbcore.api.errors import ControlError
-from hbcore.api.requests.inventory import DescribeGroup, ListInventory
-from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory
+from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
+from hbcore.api.schema.inventory import GroupConfigInfo, GroupDefaults, NodeInventory
+from hbcore.pacemaker import snapshot
 
 
 @answer_query.register
@@ -33,3 +34,10 @@ def describe_group(request: DescribeGroup, context: AdminContext) -> GroupConfig
     if context.is_pacemaker:
         return asyncio.run(cib_editor.read_group_definition(request.group))
     return file_editor.read_group_definition(context, request.group)
+
+
+@answer_query.register
+def list_group_defaults(request: ListGroupDefaults, context: AdminContext) -> GroupDefaults:
+    if context.is_pacemaker:
+        return defaults.list_pacemaker_defaults(request, asyncio.run(snapshot.capture()).cib)
+    return defaults.list_hbcored_defaults(request, context)

@@ -71,6 +71,7 @@ from hbcore.api.client.target import SUDO_PREFIX, ConnectionTarget, parse_host, 
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.command_support import VERB_COMMANDS, describe_restriction, is_supported
 from hbcore.api.errors import ControlError
+from hbcore.check_url import is_check_url
 from hbcore.duration import parse_duration_ns
 from hbcore.group_options import AFTER, GROUP_OPTIONS, GroupOption
 from hbcore.paths import get_config_dir
@@ -149,6 +150,7 @@ __all__ = [
     "get_config_dir",
     "get_fencing_state",
     "get_node_state",
+    "is_check_url",
     "is_secret_name",
     "is_supported",
     "list_addresses",

@@ -14,9 +14,11 @@ Threshold = Annotated[int, Meta(ge=1, le=1000)]
 class CheckSettings(OptionSet, frozen=True, kw_only=True):
     """The definition of a health check. Null leaves a setting unchanged. At most one of the first five may be given.
 
+    Without a host, a resource's check connects to its group's virtual IP, and a group's check to 127.0.0.1.
+
     Attributes:
-        http: A URL that must answer with a success status.
-        tcp: [HOST:]PORT that must accept a connection. The default host is 127.0.0.1.
+        http: A URL or path that must answer with a success status.
+        tcp: [HOST:]PORT that must accept a connection.
         run: A command line that must exit with 0. It is run without a shell.
         systemd: A unit that must be active.
         link: An interface that must have a carrier.

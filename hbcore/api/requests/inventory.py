@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from msgspec import Meta
+
 from hbcore.api.requests.base import QueryRequest
-from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory
+from hbcore.api.schema.base import ApiStruct
+from hbcore.api.schema.inventory import GroupConfigInfo, GroupDefaults, NodeInventory
+
+MAX_PLANNED_RESOURCES = 1000  # bounds the number of agents that one query inspects
 
 
 class ListInventory(QueryRequest[list[NodeInventory]], frozen=True, kw_only=True):
@@ -18,3 +25,26 @@ class DescribeGroup(QueryRequest[GroupConfigInfo], frozen=True, kw_only=True):
     COMMAND = "group edit"
 
     group: str
+
+
+class PlannedResource(ApiStruct, frozen=True, kw_only=True):
+    """A resource in haresources syntax. Only a new one gets the timeouts that its agent recommends."""
+
+    spec: str
+    is_new: bool
+
+
+class ListGroupDefaults(QueryRequest[GroupDefaults], frozen=True, kw_only=True):
+    """Return the values that a group would get for the settings that it omits.
+
+    Attributes:
+        resources: Its resources, which may be incomplete.
+        is_new: Whether the group is being added rather than edited.
+        options: Its settings on which defaults depend: "exclusive", "clone" and "meta.NAME".
+    """
+
+    COMMAND = "group edit"
+
+    resources: Annotated[list[PlannedResource], Meta(max_length=MAX_PLANNED_RESOURCES)]
+    is_new: bool
+    options: dict[str, str] = {}

@@ -99,3 +99,15 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     checks: dict[str, dict[str, str]] = {}
     clone: str = ""
     meta: dict[str, str] = {}
+
+
+class GroupDefaults(ApiStruct, frozen=True, kw_only=True):
+    """The values that apply to a group where it sets none. An unknown value is absent.
+
+    Attributes:
+        options: Those of the group, by the keys of `GroupConfigInfo.options`, or "meta.NAME" for a meta attribute.
+        members: Those of each resource, by the keys of `ResourceConfigInfo.policy`.
+    """
+
+    options: dict[str, str]
+    members: list[dict[str, str]]

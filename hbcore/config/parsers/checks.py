@@ -2,12 +2,12 @@
 
     checks:
       haproxy: {run: killall -0 haproxy, interval: 2, timeout: 2, fall: 2, rise: 2, user: root}
-      web: {http: "http://127.0.0.1/health"}
+      web: {http: /health}                   # `hbcore.config.check_hosts` supplies the host
     groups:
       192.168.100.100:
         checks: [haproxy]                    # run on every node that may run the group
         resources:
-          apache2: {check: web}              # run where the resource runs; or inline, as in {tcp: "127.0.0.1:80"}
+          apache2: {check: web}              # run where the resource runs; or inline, as in {tcp: 80}
 
 Whatever depends on the host, such as whether a script exists, is inspected by `hbcore.admin.check`.
 """
@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from hbcore.check_url import is_check_url
 from hbcore.config.parsers.commands import parse_command, parse_user
 from hbcore.config.parsers.haresources import parse_unit
 from hbcore.config.syntax.lines import ProblemReport, find_closest
@@ -38,6 +39,7 @@ from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
 KINDS = tuple(kind.value for kind in CheckKind)
 CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user", "leader")
 NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
+_ENDPOINT_PATTERN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+")
 MAX_CHECKS = 256
 MAX_TARGET_CHARS = 1024
 MAX_THRESHOLD = 1000  # of `rise` and `fall`
@@ -154,17 +156,13 @@ def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int
 def _parse_url(word: str) -> str | ParseFailure:
     if re.match(r"([^/]*//)?[^/?#]*@", word):
         return make_failure("check-url-credentials")
-    try:
-        url = urlsplit(word)
-        is_valid = url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0 and " " not in word
-    except ValueError:
-        is_valid = False
-    return word if is_valid else make_failure("check-url-bad", value=word)
+    return word if is_check_url(word) else make_failure("check-url-bad", value=word)
 
 
 def _parse_endpoint(word: str) -> str | ParseFailure:
+    endpoint = f"localhost:{word}" if word.isdecimal() else word
     try:
-        is_valid = re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+", word) and urlsplit(f"//{word}").port
+        is_valid = _ENDPOINT_PATTERN.fullmatch(endpoint) and urlsplit(f"//{endpoint}").port
     except ValueError:
         is_valid = False
     return word if is_valid else make_failure("check-endpoint-bad", value=word)

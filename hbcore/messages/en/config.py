@@ -539,10 +539,10 @@ HEALTH_CHECKS = {
     "check-kind": "a check needs exactly one of these keys: {kinds}",
     "check-value": "{option} requires a single-line value of at most {limit} characters",
     "check-time-short": "{option} is too short: use {min} or more",
-    "check-url-bad": "{value} is not an HTTP URL: use the form http://127.0.0.1:8080/health",
+    "check-url-bad": "{value} is not a path or an HTTP URL: use the form /health or http://127.0.0.1:8080/health",
     "check-url-credentials": "credentials are not allowed here, where they would be world-readable: use a page that "
     "needs none, or a script with `run`",
-    "check-endpoint-bad": "{value} is not a host and port: use the form 127.0.0.1:80",
+    "check-endpoint-bad": "{value} is not a port, or a host and port: use the form 80 or 127.0.0.1:80",
     "check-target-missing": "{target} does not exist on this node, so check {name} will fail",
     "subject-check": "check {name}",
     "subject-hook": "the {event} hook of {group}",

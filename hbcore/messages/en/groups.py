@@ -109,7 +109,7 @@ MESSAGES: dict[str, str] = {
     # Health checks
     "help-resource-check": "Set or remove a resource's health check. It runs where the resource runs. If it fails, the "
     "resource is restarted or its group moves. Settings that you do not name are kept. Requires hbcored.",
-    "example-resource-check": "hbctl resource check apache2 --http http://127.0.0.1/ --interval 5s --fall 3\n"
+    "example-resource-check": "hbctl resource check apache2 --http /health --interval 5s --fall 3\n"
     "hbctl resource check redis-server --tcp 6379\n"
     "hbctl resource check apache2 --remove",
     "help-group-check": "Set or remove a check that a group's node must pass. It runs on every node, and the group "
@@ -118,8 +118,9 @@ MESSAGES: dict[str, str] = {
     "example-group-check": "hbctl group check web --http http://127.0.0.1:8404/health\n"
     "hbctl group check web --name uplink --link eth1 --all-fail stop\n"
     "hbctl group check web --name uplink --remove",
-    "help-health-check-http": "pass if this URL answers with a success status",
-    "help-health-check-tcp": "pass if this port accepts a connection (default host: 127.0.0.1)",
+    "help-health-check-http": "pass if this URL answers with a success status. Without a host, as in /health, a "
+    "resource is checked on its virtual IP, and a group on 127.0.0.1",
+    "help-health-check-tcp": "pass if this port accepts a connection (default host: as for --http)",
     "help-health-check-run": "pass if this command exits with 0; it runs without a shell",
     "help-health-check-systemd": "pass if this systemd unit is active",
     "help-health-check-link": "pass if this network interface has a carrier",
@@ -136,6 +137,10 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
+    "review-fenced": "{group} is exclusive and fenced",
+    "review-unfenced": "{group} is exclusive, but not fenced: there is no fence device for {nodes}",
+    "review-fencing-enabled": "{group} is exclusive, and fencing is enabled",
+    "review-fencing-disabled": "{group} is exclusive, but fencing is disabled",
     "group-storage-needed": "{dependent} depends on the storage of {group}. Remove {dependent} first, or remove its "
     "constraints with `hbctl constraint remove`",
     "constraint-not-strict": "If no other node is available, {group} and {other} still run on the same node.",

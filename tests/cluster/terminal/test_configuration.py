@@ -172,7 +172,7 @@ def test_http_check_is_added_to_a_running_group(c: Cluster, tui: Tmux) -> None:
     tui.shows("> URL", "Must answer")  # the help is that of the focused field
     tui.press("C-r")
     group_form.apply_review(tui)
-    assert all(f"http://{VIP}/" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
+    assert all("http: /" in text for text in read_on_all_nodes(c, "hbcore.yaml"))
     until(lambda: [check["state"] for check in c.status("node1")["checks"]].count("passing") == 1, 60)
     assert web_pids(c) == before
     undo_last_change(tui)

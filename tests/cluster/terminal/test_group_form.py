@@ -19,7 +19,7 @@ from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import DATA_DIR, copy_with_strong_key, init_database
 from tests.support.tui import group_form
-from tests.support.tui.group_form import DISK, MAKE_APACHE_DIRS
+from tests.support.tui.group_form import DISK, MAKE_APACHE_DIRS, SECOND_VIP
 from tests.support.tui.tmux import NARROW, WIDE, Tmux
 
 pytestmark = [
@@ -60,14 +60,14 @@ def read_files(c: Cluster, name: str) -> set[str]:
     return {(c.directory(node, "config") / name).read_text() for node in HOST}
 
 
-def fetch_page(c: Cluster, name: str) -> str:
-    code = f"import urllib.request as u; print(u.urlopen('http://{VIP}/{name}', timeout=2).read().decode())"
+def fetch_page(c: Cluster, name: str, address: str = VIP) -> str:
+    code = f"import urllib.request as u; print(u.urlopen('http://{address}/{name}', timeout=2).read().decode())"
     return c.run("client", sys.executable, "-c", code).out
 
 
-def wait_for_checked_site(c: Cluster) -> None:
-    until(lambda: list_groups(c) == {"web": [VIP, "apache2"]}, 60)
-    until(lambda: "<h1>" in fetch_page(c, "index.html"), 20)
+def wait_for_checked_site(c: Cluster, address: str = VIP) -> None:
+    until(lambda: list_groups(c) == {"web": [address, "apache2"]}, 60)
+    until(lambda: "<h1>" in fetch_page(c, "index.html", address), 20)
     until(lambda: "passing" in [check["state"] for node in HOST for check in c.status(node)["checks"]], 60)
 
 
@@ -86,6 +86,34 @@ def test_checked_web_site_takes_at_most_eight_keys_and_one_undo(tmp_path: Path) 
 
 
 @pytest.mark.slow
+@pytest.mark.needs("nft")
+def test_web_site_is_served_and_checked_at_its_new_address(tmp_path: Path) -> None:
+    with running_empty_cluster(tmp_path, NARROW) as (c, tmux):
+        group_form.add_group(tmux, "web", VIP)
+        wait_for_checked_site(c)
+
+        group_form.open_editor(tmux, "web")
+        tmux.press("C-n")
+        tmux.shows("> Address")
+        tmux.press(*SECOND_VIP, "C-r")
+        group_form.apply_review(tmux)
+        wait_for_checked_site(c, SECOND_VIP)
+        assert not fetch_page(c, "index.html")
+
+        def count_failures() -> int:
+            (group,) = c.status("node1")["groups"]
+            return sum(resource["failcount"] for resource in group["resources"])
+
+        assert count_failures() == 0
+        # Apache keeps running and answers on every other address, so only a check of the new one notices this.
+        chain = f"chain input {{ type filter hook input priority 0; ip daddr {SECOND_VIP} tcp dport 80 drop; }}"
+        assert c.run("node1", "nft", f"table inet wall {{ {chain}; }}").code == 0
+        until(count_failures, 60)
+        assert c.run("node1", "nft", "delete table inet wall").code == 0
+        wait_for_checked_site(c, SECOND_VIP)
+
+
+@pytest.mark.slow
 def test_web_site_is_added_by_mouse_then_extended_by_search_and_deleted(tmp_path: Path) -> None:
     with running_empty_cluster(tmp_path, WIDE) as (c, tmux):
         for text in ("a Add", "Web site", "^N Next"):
@@ -101,7 +129,7 @@ def test_web_site_is_added_by_mouse_then_extended_by_search_and_deleted(tmp_path
         tmux.press("/", *"beat:dum", "Enter", "S-Up", "C-r")
         group_form.apply_review(tmux)
         until(lambda: list_groups(c) == {"web": [VIP, "Dummy", "apache2"]}, 60)
-        assert all(f"http://{VIP}/" in text for text in read_files(c, "hbcore.yaml"))
+        assert all("http: /" in text for text in read_files(c, "hbcore.yaml"))
 
         group_form.delete_group(tmux, "web")
         assert [text.strip() for text in read_files(c, "haresources")] == [""]

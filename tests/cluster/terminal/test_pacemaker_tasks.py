@@ -200,6 +200,7 @@ def test_07_end_of_maintenance_also_manages_and_enables_monitors(c: SampleCluste
     c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
     c.run("crm_resource --resource disk --meta --set-parameter maintenance --parameter-value true")
     c.settle()
+    tmux.select("app")
     tmux.shows("M End maintenance", "The monitor of web is disabled")
     act(tmux, "app", "M")
     assert not c.read_mon("resources//resource[@managed='false']") and not c.read_cib("op[@enabled='false']")
@@ -210,7 +211,9 @@ def test_07_end_of_maintenance_also_manages_and_enables_monitors(c: SampleCluste
 def test_08_group_is_created_and_deleted(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs resource create --group` and `delete`."""
     group_form.open_wizard(tmux)
-    tmux.press("/", *"beat:dum", "Enter", "PageUp", *group_form.SECOND_VIP, "C-r")
+    tmux.press("/", *"beat:dum", "Enter")
+    tmux.shows("10s (default)", seconds=START_TIMEOUT_S)
+    tmux.press("PageUp", *group_form.SECOND_VIP, "C-r")
     apply(tmux, "start app2")
     address, dummy = (item.attrib["id"] for item in c.read_cib("group[@id='app2']/primitive"))
     (node,) = c.locate(dummy)

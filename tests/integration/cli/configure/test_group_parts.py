@@ -223,7 +223,7 @@ def test_checks_are_set_changed_and_removed(place: Path) -> None:
     change(place, "group check dns --name uplink")
     group = load_group(place, 0)
     check = group.resources[1].check
-    assert check and (check.target, check.interval_ns, check.fall, check.user) == ("127.0.0.1:80", 5 * SECOND, 3, "")
+    assert check and (check.target, check.interval_ns, check.fall, check.user) == (f"{WEB}:80", 5 * SECOND, 3, "")
     assert [(item.name, item.rise) for item in group.checks] == [("web-http", 4), ("uplink", 2)]
     assert group.all_fail is AllFail.STOP
     assert hbctl(place, "group check web --remove")[1]["error"]["code"] == "check-ambiguous"

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.api.action_commands import format_action
 from hbcore.api.requests import alert, config, constraint, fence
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
-from hbcore.api.requests.inventory import DescribeGroup, ListInventory
+from hbcore.api.requests.inventory import DescribeGroup, ListGroupDefaults, ListInventory
 from hbcore.api.requests.registry import decode_request
 from hbcore.api.schema.actions import Action, ActionPlan, ActionResponse, PlannedEffect, SettleResult
 from hbcore.api.schema.agents import AgentDetails, AgentParameter, OperationOutput, OutputParams
@@ -26,6 +26,7 @@ from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.inventory import (
     DiskInfo,
     GroupConfigInfo,
+    GroupDefaults,
     NodeInventory,
     ResourceConfigInfo,
     ServiceInfo,
@@ -405,6 +406,9 @@ class ShopNode(FakeCluster):
                 members = [ResourceConfigInfo(name=name) for name in (request.group, *agents)]
                 resources = [request.group, *agents.values()]
                 return GroupConfigInfo(preferred_node=node, resources=resources, title=title, members=members)
+            case ListGroupDefaults():
+                options = {"exclusive": "false", "failback": "manual", "guard": "auto"}
+                return GroupDefaults(options=options, members=[{"monitor_interval": "10s"}] * len(request.resources))
             case ListInventory():
                 services = [ServiceInfo(name=name, summary=text) for name, text in SERVICES.items()]
                 disk = DiskInfo(path="/dev/disk/by-label/data", device="/dev/sdb1", fs="xfs", size=1 << 36)

@@ -41,6 +41,27 @@ def test_group_and_resource_checks_are_parsed_with_defaults() -> None:
     assert group.resources[1].check == CheckDef("httpd", CheckKind.TCP, "localhost:80", location=at_line(12))
 
 
+@pytest.mark.parametrize(
+    ("resources", "check", "target"),
+    [
+        ("10.0.0.1 httpd", "http: '/health?a=//b'", "http://10.0.0.1/health?a=//b"),
+        ("10.0.0.1 10.0.0.2 httpd", "tcp: 80", "10.0.0.1:80"),
+        ("2001:db8::1/64 httpd", "http: 'https://:8443/'", "https://[2001:db8::1]:8443/"),
+        ("fe80::1/64/eth0 2001:db8::1/64 httpd", "tcp: 80", "[2001:db8::1]:80"),
+        ("httpd", "http: 'https:///'", "https://127.0.0.1/"),
+        ("httpd 10.0.0.1", "tcp: 80", "127.0.0.1:80"),
+        ("10.0.0.1 httpd ldirectord", "http: /", "http://127.0.0.1/"),
+    ],
+)
+def test_check_without_a_host_gets_an_address_that_its_node_has(resources: str, check: str, target: str) -> None:
+    name = resources.split(maxsplit=1)[0].partition("/")[0]
+    yaml = f"checks: {{a: {{{check}}}}}\ngroups:\n  '{name}': {{checks: a, resources: {{httpd: {{check: a}}}}}}\n"
+    (group,) = parse_valid("", yaml, f"node1 {resources}\n").groups
+    of_group, of_resource = group.all_checks
+    assert of_resource.target == target
+    assert "127.0.0.1" in of_group.target
+
+
 def test_resource_refers_to_a_named_check() -> None:
     (group,) = parse_valid("", "groups: {10.0.0.1: {resources: {httpd: {check: a}}}}\nchecks: {a: {link: lo}}").groups
     assert group.checks == () and group.all_fail is AllFail.KEEP
@@ -61,7 +82,11 @@ def test_resource_refers_to_a_named_check() -> None:
         ("{http: 127.0.0.1/health}", "check-url-bad"),
         ("{http: 'http://host:99999/'}", "check-url-bad"),
         ("{http: 'http://admin:hunter2@host/'}", "check-url-credentials"),
-        ("{tcp: 80}", "check-endpoint-bad"),
+        ("{http: //host/}", "check-url-bad"),
+        ("{http: 'http://'}", "check-url-bad"),
+        ("{http: 'http://::1/'}", "check-url-bad"),
+        ("{tcp: 0}", "check-endpoint-bad"),
+        ("{tcp: 65536}", "check-endpoint-bad"),
         ("{tcp: 'host:0'}", "check-endpoint-bad"),
         ("{systemd: a b}", "unit-bad"),
         ("{link: 'eth0:1'}", "device-alias"),

@@ -15,7 +15,7 @@ from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
-from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, URL_KEY, Problems, load_resource, parse_spec
+from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
 from hbtui.wizard.templates import TEMPLATES
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
@@ -88,73 +88,10 @@ def test_drbd_template_is_offered_only_by_hbcored() -> None:
     assert COMMAND_SUPPORT[TEMPLATES_BY_NAME["drbd"].requires].only == HBCORED
 
 
-@pytest.mark.parametrize(
-    ("address", "url"),
-    [
-        ("10.0.0.6/24/eth0", "http://10.0.0.6/"),
-        ("2001:db8::10/64", "http://[2001:db8::10]/"),
-        ("fe80::10/64/eth0", "http://127.0.0.1/"),
-        ("10.0.", "http://127.0.0.1/"),
-    ],
-)
-def test_proposed_check_follows_the_virtual_ip(address: str, url: str) -> None:
-    draft = start("web")
-    draft.update_resource(draft.resources[0], {ADDRESS_KEY: address})
-    assert draft.resources[1].values[URL_KEY] == url
-
-
-@pytest.mark.parametrize(
-    ("first", "url"),
-    [
-        (["ocf:heartbeat:IPaddr2::ip=10.0.0.5"], "http://10.0.0.5/"),
-        (["10.0.0.5", "ldirectord::ldirectord.cf"], "http://127.0.0.1/"),
-        ([], "http://127.0.0.1/"),
-    ],
-)
-def test_check_is_proposed_for_a_configured_web_server(first: list[str], url: str) -> None:
-    draft = load_site([*first, "apache2"])
-    draft.prepare_check(None)
-    assert draft.resources[-1].values[URL_KEY] == url
-
-
-@pytest.mark.parametrize(
-    ("before", "after"),
-    [
-        ("http://10.0.0.5/health", "http://10.0.0.6/health"),
-        ("http://127.0.0.1/", "http://127.0.0.1/"),
-        ("http://www.example.org/", "http://www.example.org/"),
-    ],
-)
-def test_new_address_changes_only_a_check_of_the_old_one(before: str, after: str) -> None:
-    draft = start("web")
-    draft.update_resource(draft.resources[-1], {URL_KEY: before})
-    for typed in ("10.0.0.", "10.0.0.6"):
-        draft.update_resource(draft.resources[0], {ADDRESS_KEY: typed})
-    assert draft.resources[-1].values[URL_KEY] == after
-
-
-def test_virtual_ip_is_proposed_again_after_the_check_was_dropped() -> None:
-    draft = start("web")
-    draft.update_resource(draft.resources[1], {"check.kind": "", URL_KEY: ""})
-    draft.update_resource(draft.resources[1], {"check.kind": "http", URL_KEY: "http://127.0.0.1/"})
-    assert draft.resources[1].values[URL_KEY] == "http://10.0.0.5/"
-
-
-@pytest.mark.parametrize("url", ["http://10.0.0.5/", "http://127.0.0.1/"])
-def test_configured_check_is_never_rewritten(url: str) -> None:
-    draft = load_site(["10.0.0.5", "apache2"], {"http": url})
-    for _ in range(2):
-        draft.resources.reverse()
-        draft.update_check_urls()
-        assert [item.values[URL_KEY] for item in draft.resources if not item.address] == [url]
-
-
-def test_proposed_check_follows_an_address_that_someone_else_has_changed() -> None:
+def test_check_is_proposed_for_a_configured_web_server() -> None:
     draft = load_site(["10.0.0.5", "apache2"])
     draft.prepare_check(None)
-    newer = load_site(["10.0.0.6", "apache2"]).config
-    assert newer is not None
-    assert draft.rebase(newer).resources[-1].values[URL_KEY] == "http://10.0.0.6/"
+    assert draft.build_request().settings.resource_check == [("apache2", "http=/")]
 
 
 def test_templates_produce_one_request_with_their_checks() -> None:
@@ -163,7 +100,7 @@ def test_templates_produce_one_request_with_their_checks() -> None:
     balancer.resources[1].values["servers"] = "10.0.0.11, 10.0.0.12"
     assert web.build_request() == AddGroup(
         resources=["10.0.0.5", "systemd:apache2"],
-        settings=GroupSettings(name="web2", resource_check=[("apache2", "http=http://10.0.0.5/")]),
+        settings=GroupSettings(name="web2", resource_check=[("apache2", "http=/")]),
     )
     assert proxy.build_request() == AddGroup(
         resources=["10.0.0.5"],

@@ -145,7 +145,7 @@ def test_secrets_shared_checks_and_repeated_agents(tmp_path: Path) -> None:
 
     draft = open_pages(plain)
     draft.prepare_check(None)
-    assert list(submit(draft, edit_plain).checks.values()) == [{"http": "http://127.0.0.1/"}]
+    assert list(submit(draft, edit_plain).checks.values()) == [{"http": "/"}]
 
 
 def test_pacemaker_group(monkeypatch: pytest.MonkeyPatch) -> None:
