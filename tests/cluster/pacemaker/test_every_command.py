@@ -9,6 +9,7 @@ import json
 import shlex
 import sys
 from collections.abc import Iterator
+from itertools import groupby, islice
 from pathlib import Path
 
 import pytest
@@ -58,7 +59,7 @@ SETUP = (
 WORKING = (
     "status", "events", "health", "doctor", "report", "metrics", "help", "version", "stdio",
     "node list", "node show node2", "group list", "group show app", "resource list", "resource show website-ip",
-    "resource logs website-ip", "constraint list", "alert list", "alert test", "risk list", "link list", "config show",
+    "constraint list", "alert list", "alert test", "risk list", "link list", "config show",
     "config schema", "agent list Stateful", "agent show ocf:pacemaker:Dummy", "simulate node-loss node2",
     "standby node2", "online node2", "maintenance on", "maintenance off", "group test website",
     "group promote data node2", "group move app node2", "group ban app node2", "group unpin app", "group stop app",
@@ -74,7 +75,7 @@ WORKING = (
     "system install monitoring --prefix /tmp/root", "system remove-gates --dry-run",
     "lb setup-real-server 192.168.100.151 --dry-run", f"replay {RECORDING}",
 )  # fmt: skip
-TESTED_SEPARATELY = ("takeover", "undo", "node fence", "fence confirm", "cluster migrate pacemaker")
+TESTED_SEPARATELY = ("takeover", "undo", "resource logs", "node fence", "fence confirm", "cluster migrate pacemaker")
 # The arguments of the refused commands that need some.
 ARGUMENTS = {
     "node add": "node3", "node remove": "node2", "node replace": "node2 node3",
@@ -146,6 +147,12 @@ def test_host_can_be_neither_set_up_nor_migrated(c: Cluster) -> None:
     assert "pcmk-already-manages" in hbctl(c, "cluster migrate pacemaker --json").out
 
 
+def test_logs_of_an_ocf_resource_refer_to_the_events(c: Cluster) -> None:
+    """tests/cluster/resources/test_journal.py reads those of a systemd unit."""
+    result = hbctl(c, "resource logs website-ip")
+    assert result.code == 1 and "hbctl events" in result.err
+
+
 def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
     def locate() -> list[list[str]]:
         mon = parse_xml(crm_mon(c))
@@ -162,6 +169,7 @@ def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
 
 # -- The TUI -----------------------------------------------------------------------------------------------------------
 
+ROWS_PER_KIND = 3
 # These apply only after another command. tests/cluster/terminal uses them, and applies the forms and previews.
 FOLLOW_UP_ACTIONS = {
     "node.online", "node.maintenance_off", "group.maintenance_off", "group.start", "group.unpin", "resource.enable",
@@ -200,11 +208,19 @@ async def try_action(tui: TuiDriver, action: UiAction) -> bool:
 async def try_all_rows(tui: TuiDriver, untried: dict[str, UiAction]) -> None:
     app = tui.app
     await tui.until(lambda: any(table.rows for table in app.view.query(LiveTable)))
-    for key in [row.key for table in app.view.query(LiveTable) if table.can_focus for row in table.rows[:12]]:
-        await tui.select(key)
-        for action in (*app.view.ACTIONS, *app.global_actions):
-            if action.id in untried and await try_action(tui, action):
-                del untried[action.id]
+    keys = [row.key for table in app.view.query(LiveTable) if table.can_focus for row in table.rows]
+    kinds = {kind for action in untried.values() for kind in action.kinds}
+    keys = [key for key in keys if key.partition(":")[0] in kinds]
+    for _, of_one_kind in groupby(sorted(keys), lambda key: key.partition(":")[0]):
+        for key in islice(of_one_kind, ROWS_PER_KIND):
+            await try_row(tui, key, untried)
+
+
+async def try_row(tui: TuiDriver, key: str, untried: dict[str, UiAction]) -> None:
+    await tui.select(key)
+    for action in (*tui.app.view.ACTIONS, *tui.app.global_actions):
+        if action.id in untried and await try_action(tui, action):
+            del untried[action.id]
 
 
 async def test_tui_actions_open_or_are_hidden_and_refused(c: Cluster) -> None:
