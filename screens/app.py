@@ -346,10 +346,15 @@ class HbApp(BaseApp):
         self._message = message
         self.call_later(self._paint_message)  # the caller may be a task without Textual's context
 
+    def on_typeahead_app_displayed(self) -> None:
+        self._paint_message()
+
     def _paint_message(self) -> None:
         if self._message is not None and self.model.clock() > self._message.expires_at:
             self._message = None
         message = self._message
+        if message is not None and self.is_display_pending:
+            return  # the key that it offers would still be discarded
         screens = [screen for screen in self.screen_stack if screen.is_mounted and screen.is_attached]
         for screen in reversed(screens):
             if screen is self.dashboard:
@@ -391,7 +396,7 @@ class HbApp(BaseApp):
         for hidden in (*self.view.ACTIONS, *self.global_actions):
             is_meant = hidden.mutates and key in self.get_keys(hidden) and hidden.applies_to_selection(self)
             if is_meant and (refusal := describe_restriction(hidden.requires)):
-                self.notify(refusal.text, severity="warning", markup=False)
+                self.notify(refusal.text, severity="warning")
                 return
 
     def action_perform(self, action_id: str) -> None:

@@ -51,6 +51,9 @@ class TypeaheadApp(App[int]):
             super().__init__()
             self.key = key
 
+    class Displayed(Message):
+        """Posted when the terminal has displayed a change for which keys were discarded."""
+
     def __init__(self, *, ansi_color: bool | None = None) -> None:
         super().__init__(ansi_color=ansi_color)
         self._input_queue: deque[events.Event] = deque()
@@ -115,6 +118,7 @@ class TypeaheadApp(App[int]):
                     self._overdue_replies -= 1
                 elif self._pending_queries:
                     self._displayed_seq = self._pending_queries.popleft()
+                    self.post_message(self.Displayed())
             elif not self.is_display_pending:
                 if isinstance(event, events.Key) and event.key == "enter":
                     await self._wait_for_palette_search()

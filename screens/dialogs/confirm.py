@@ -554,6 +554,8 @@ class ConfirmDialog(ModalScreen[bool]):
             return
         if outcome.kind == "done":
             self.is_finished = True
+            if app.screen is self:
+                app.discard_typeahead()  # this holds the message back until the dialog has closed
             self.call_later(self.on_screen_resume)
         elif outcome.kind == "failed":
             self.failure = outcome
