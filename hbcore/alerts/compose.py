@@ -104,7 +104,8 @@ def compose_alert(entry: Notification, status: ClusterStatus) -> AlertMessage:
         lines.append(coded("alert-next", action=incident.action.text))
         if incident.action.command:
             lines.append(coded("alert-command", command=incident.action.command))
-        details = [item for item in incident.details if item.code not in UNAVAILABLE_CODES]
+        lines += [coded("alert-also", action=step) for step in incident.further_steps[:MAX_DETAILS]]
+        details = [item for item in incident.key_details if item.code not in UNAVAILABLE_CODES]
         details = [item for item in details if not any(item.text in line for line in lines)]
         lines += [coded("alert-detail", text=item) for item in details[:MAX_DETAILS]]
         kind = "warning" if entry.notified_level == WARNING else "failure"

@@ -68,6 +68,19 @@ class AlertState(Struct):
     manually_fenced: dict[str, int] = field(default_factory=dict)
 
 
+class DeliveryFailure(Struct, frozen=True):
+    """Why alerts do not reach a target. No field contains a secret.
+
+    Attributes:
+        location: As in `DeliveryResult`, or "" if the helper process itself has failed.
+        target: The label of the target.
+    """
+
+    location: str
+    target: str
+    reason: str
+
+
 class _PeerAlarms:
     """The details of the peers' alarms, which are fetched in the background while the heartbeats show any alarm."""
 
@@ -154,10 +167,11 @@ class AlertDispatcher:
         self._get_events = get_events
         self._peer_alarms = _PeerAlarms(fetch_view)
         self._events: deque[ClusterEvent] = deque(maxlen=1000)
-        self._errors: dict[str, str] = {}  # the latest delivery error, by target location; "" is the helper itself
+        self._failures: list[DeliveryFailure] = []  # of the latest attempt
         self._delivery_needed = asyncio.Event()
         self._state = AlertState()
         self._saved_state = b""
+        self._reachable_count = 0
         self._warm_up_until = 0.0  # monotonic
 
     @property
@@ -165,12 +179,17 @@ class AlertDispatcher:
         """The current and recently resolved incidents."""
         return self._state.incidents
 
+    @property
+    def failures(self) -> Sequence[DeliveryFailure]:
+        """The targets for which an alert is waiting because its delivery has failed."""
+        return self._failures if self._state.queue and self._targets else ()
+
     def set_targets(self, targets: tuple[AlertTarget, ...]) -> None:
         """Replace the alert targets. The caller must restart `run` if the old or the new list is empty."""
         if not self._targets:
             self._events.clear()
         if [target.to for target in targets] != [target.to for target in self._targets]:
-            self._errors.clear()
+            self._failures = []
             self._delivery_needed.set()  # a corrected target does not wait for the next retry
         self._targets = targets
 
@@ -243,9 +262,12 @@ class AlertDispatcher:
             self._drop_superseded(entry.key, resolved=entry.resolved)
             state.queue.append(compose_alert(entry, status))
         recent = [item for item in state.queue if status.at - item.at < MAX_MESSAGE_AGE_S][-MAX_QUEUED_MESSAGES:]
+        recent = recent or state.queue[-1:]  # only its delivery shows that a failed target works again
         state.dropped += len(state.queue) - len(recent)
         state.queue = recent
-        if to_notify:
+        has_regained_contact = 0 < self._reachable_count < len(status.reachable_nodes)  # the targets may be back too
+        self._reachable_count = len(status.reachable_nodes)
+        if to_notify or has_regained_contact:
             self._delivery_needed.set()
         self._save_state()
 
@@ -309,6 +331,7 @@ class AlertDispatcher:
         while True:
             self._delivery_needed.clear()
             if not self._state.queue:
+                self._failures = []  # a peer may have delivered the alert instead
                 await self._delivery_needed.wait()
                 continue
             if len(start_times) == MAX_DELIVERIES_PER_PERIOD:
@@ -332,21 +355,15 @@ class AlertDispatcher:
             results = msgspec.json.decode(reply, type=list[DeliveryResult])
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:
             results = []
-            self._log_failure(
-                "", "alert-sender-failed", reason=str(error) or coded("alert-timeout", seconds=f"{HELPER_TIMEOUT_S:g}")
-            )
+            reason = str(error) or coded("alert-timeout", seconds=f"{HELPER_TIMEOUT_S:g}")
+            failures = [DeliveryFailure("", coded("alert-any-recipient"), reason)]
         else:
-            self._errors.pop("", None)
-        for result in results:
-            if result.error:
-                self._log_failure(
-                    result.location,
-                    "alert-failed",
-                    target=result.target,
-                    reason=with_ref(result.error, result.error_ref),
-                )
-            else:
-                self._errors.pop(result.location, None)
+            failures = [
+                DeliveryFailure(result.location, result.target, with_ref(result.error, result.error_ref))
+                for result in results
+                if result.error
+            ]
+        self._record_failures(failures)
         delivered_to = [result.location for result in results if not result.error]
         complete = bool(results) and len(delivered_to) == len(results)
         self._state.queue = [
@@ -369,7 +386,8 @@ class AlertDispatcher:
             return message
         if delivered_to and not message.delivered_to:
             entry = self._state.incidents.get(message.subject)
-            cause = entry.cause.coded if entry is not None else message.texts[0]
+            title = message.texts[0]
+            cause = entry.cause.coded if entry is not None else get_argument(title, "cause") or title
             self._log_event(
                 LogEvent(
                     RESOLUTION_SENT if message.resolved else ALERT_SENT, (("cause", cause),), about=message.subject
@@ -381,8 +399,12 @@ class AlertDispatcher:
             else replace(message, delivered_to=tuple({*message.delivered_to, *delivered_to}), delayed=True)
         )
 
-    def _log_failure(self, location: str, code: str, **args: str) -> None:
-        """Log a delivery failure, once per target until that target works again."""
-        if location not in self._errors:
-            self._log_event(LogEvent(code, tuple(args.items()), "warning", "failure"))
-        self._errors[location] = args["reason"]
+    def _record_failures(self, failures: list[DeliveryFailure]) -> None:
+        """Keep the failures of an attempt. Each is logged once, until its target works again."""
+        known = {failure.location for failure in self._failures}
+        for failure in failures:
+            if failure.location not in known:
+                code = "alert-failed" if failure.location else "alert-sender-failed"
+                args = ("target", failure.target), ("reason", failure.reason)
+                self._log_event(LogEvent(code, args, "warning", "failure"))
+        self._failures = failures

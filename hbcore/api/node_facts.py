@@ -97,21 +97,6 @@ class UnknownFileOwner(msgspec.Struct, frozen=True):
     uid: BoundedInt
 
 
-class AlarmFact(msgspec.Struct, frozen=True):
-    """An alarm from hbcored's status."""
-
-    code: BoundedText
-    severity: Literal["warning", "critical"]
-    text: BoundedText
-
-
-class DownGroup(msgspec.Struct, frozen=True):
-    """A group that should be running but is not, with the reason that hbcored reports."""
-
-    group: BoundedText
-    reason: BoundedText
-
-
 class ConfigFileDigest(msgspec.Struct, frozen=True):
     """A truncated digest of a configuration file, for comparing the file between nodes.
 
@@ -154,8 +139,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         daemon_running: Whether hbcored is running.
         local_groups: The groups that hbcored has on this node, in any state.
         enabled_at_boot: Whether hbcored is enabled at boot; always True without systemd.
-        alarms: hbcored's alarms.
-        down_groups: The groups that hbcored reports as down.
+        alarms: The codes of hbcored's alarms.
         files: The digests of the configuration files.
         unknown_owners: The unknown owners of files in the groups' file systems.
         audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
@@ -184,8 +168,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     daemon_running: bool = False
     local_groups: BoundedTextList = []
     enabled_at_boot: bool = True
-    alarms: Annotated[list[AlarmFact], Meta(max_length=MAX_ITEMS)] = []
-    down_groups: Annotated[list[DownGroup], Meta(max_length=MAX_ITEMS)] = []
+    alarms: Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)] = []
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
     unknown_owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False

@@ -131,9 +131,10 @@ def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colori
     if incident.further_impact is not None:
         yield f"  {format_message('incident-label-impact')} {incident.further_impact.text}"
     yield f"  {format_message('incident-label-next')} {incident.action.text.text}"
-    if incident.action.command:
+    if incident.action.command not in incident.action.text.text:
         yield f"  $ {incident.action.command}"
-    yield from (f"  - {detail.text}" for detail in incident.details)
+    yield from (f"  {format_message('incident-label-also')} {step.text}" for step in incident.further_steps)
+    yield from (f"  - {detail.text}" for detail in incident.key_details)
 
 
 def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
@@ -505,7 +506,7 @@ def _list_group_reasons(status: ClusterStatus, group: GroupStatus) -> Iterator[s
         yield format_message("show-stopped-by-operator")
     alarms = {alarm.text for alarm in status.alarms if alarm.subject == group.name}
     reasons = (reason.text for reason in group.reasons if not any(reason.text in alarm for alarm in alarms))
-    yield from (format_message("show-why", text=text) for text in reasons)
+    yield from (format_message("show-why", text=text) for text in dict.fromkeys(reasons))
     yield from (f"{item.name}: {_format_reasons(item.reasons)}" for item in group.resources if item.reasons)
 
 

@@ -26,6 +26,7 @@ _ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited 
 # them, so that rewording a text cannot change behavior.
 DataArgument = Literal[
     "action",
+    "address",
     "by",
     "cause",
     "detail",
@@ -37,6 +38,7 @@ DataArgument = Literal[
     "nodes",
     "peer",
     "reason",
+    "repair",
     "replica_node",
     "resource",
     "seconds",
@@ -152,6 +154,22 @@ def get_argument(text: str, name: DataArgument) -> str | None:
         return value
     rendered = render(value)
     return None if rendered is None else with_ref(rendered, value)
+
+
+def find_remedy(text: str) -> str:
+    """Return what to do about the problem that a `CodedText` states, or "" if the catalog has no remedy for it."""
+    ref = ref_of(text)
+    if ref is None:
+        return ""
+    remedy: MessageRef = {"code": f"remedy-{ref['code']}", "args": ref["args"]}
+    rendered = render(remedy)
+    return "" if rendered is None else with_ref(rendered, remedy)
+
+
+def add_remedy(text: str) -> str:
+    """Append its remedy to a message that is shown without an incident, such as the reason for a refusal."""
+    remedy = find_remedy(text)
+    return coded("with-remedy", text=text, remedy=remedy) if remedy else text
 
 
 def join_reasons(texts: Iterable[str]) -> str:

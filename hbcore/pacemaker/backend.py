@@ -50,7 +50,7 @@ from hbcore.api.schema.changes import JobParams
 from hbcore.api.schema.events import ClusterEvent, HistoryParams
 from hbcore.api.schema.lvs import LvsDirector
 from hbcore.api.schema.protocol import BackendCapabilities
-from hbcore.api.schema.status import ClusterStatus
+from hbcore.api.schema.status import Alarm, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done
 from hbcore.api.undo_id import decode_record
@@ -138,6 +138,7 @@ class PacemakerBackend:
         self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
         self._next_fence_poll_s = 0.0
         self._unlisted_nodes: list[str] = []  # `stonith_admin --list` found no fence device for them
+        self._service_alarms: Sequence[Alarm] = ()
         self._status: ClusterStatus
         self._apply_snapshot(state)
 
@@ -158,6 +159,12 @@ class PacemakerBackend:
     def snapshot(self) -> PacemakerSnapshot:
         """The snapshot on which the current status is based."""
         return self._snapshot
+
+    def set_service_alarms(self, alarms: Sequence[Alarm]) -> None:
+        """Replace the alarms that hbtui-pacemaker raises about itself. They appear with the next snapshot."""
+        if [alarm.identity for alarm in alarms] != [alarm.identity for alarm in self._service_alarms]:
+            self._service_alarms = alarms
+            self._changed.set()
 
     # -- API requests --------------------------------------------------------------------------------------------------
 
@@ -492,7 +499,7 @@ class PacemakerBackend:
         # Pacemaker does not record when most problems began, so an alarm keeps the time at which it was first seen.
         alarms = [replace(a, since=self._alarms_since.get((a.code, a.subject), a.since)) for a in status.alarms]
         self._alarms_since = {(alarm.code, alarm.subject): alarm.since for alarm in alarms}
-        self._status = replace(status, alarms=alarms)
+        self._status = replace(status, alarms=[*alarms, *self._service_alarms])
         events = extract_events(state, self._operations, status.groups)
         recorded = {(event.at, event.id, event.node): event for event in events}
         for key in sorted(recorded.keys() - self._event_keys):

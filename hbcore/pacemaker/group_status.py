@@ -37,6 +37,7 @@ from hbcore.pacemaker.stop_reasons import (
     collect_stop_causes,
     explain_stopped,
     explain_unpromoted,
+    list_withheld_nodes,
     strip_clone_suffix,
 )
 from hbcore.redact import mask_secrets
@@ -121,6 +122,12 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
     elif _is_unmanaged(item, context) and not any(resource.state == "blocked" for resource in group.resources):
         blocker = make_message("failover-unmanaged", group=name) if group.state == "started" else None
         group = replace(group, reasons=[make_message("pcmk-group-unmanaged"), *group.reasons], failover_blocker=blocker)
+    if group.is_down and group.state != "blocked":
+        names = [*dict.fromkeys(map(get_resource_id, group.resources)), name]
+        standbys = [
+            node for node, flags in context.node_flags.items() if "standby" in flags and "standby_onfail" not in flags
+        ]
+        group = replace(group, withheld_nodes=list_withheld_nodes(context.causes, names, standbys))
     alarms += _check_monitors(group, context)
     return replace(group, since=max((entry.since or 0.0 for entry in group.resources), default=0.0) or None), alarms
 

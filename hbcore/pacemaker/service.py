@@ -124,6 +124,8 @@ class PacemakerService:
         while True:
             await asyncio.sleep(TICK_S)
             self._event_log.flush_suppressed()
+            if self._backend is not None:
+                self._backend.set_service_alarms(self._list_delivery_alarms())
             flags = self._get_flags(self._backend.get_status().node) if self._backend else frozenset()
             if "online" in flags:
                 self._is_leaving = not flags.isdisjoint(("shutdown", "standby", "maintenance"))
@@ -212,6 +214,14 @@ class PacemakerService:
             get_events=lambda limit: self._event_log.query(None, limit),
             config_dir=str(get_config_dir().absolute()),
         )
+
+    def _list_delivery_alarms(self) -> list[Alarm]:
+        node = self._event_log.node
+        alarms = []
+        for failure in self._alerts.failures:
+            text = coded("alarm-alert-delivery", node=node, target=failure.target, reason=failure.reason)
+            alarms.append(make_alarm("alarm-alert-delivery", text, time.time(), failure.location, node=node))
+        return alarms
 
     def _get_alert_status(self) -> ClusterStatus | None:
         """Return the status from which incidents are derived, or None while this node's view is incomplete."""

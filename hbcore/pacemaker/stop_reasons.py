@@ -11,6 +11,7 @@ from math import inf
 from xml.etree.ElementTree import Element
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
@@ -96,6 +97,31 @@ def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str =
     if failures:
         return make_message("pcmk-why-failed", node=failures[-1][0], reason=failures[-1][1], name=names[0])
     return make_message("pcmk-why-unknown")
+
+
+def list_withheld_nodes(causes: StopCauses, names: Sequence[str], standbys: Collection[str]) -> list[str]:
+    """Return the value for `GroupStatus.withheld_nodes`. A pin withholds no node, because it is only a preference.
+
+    Args:
+        causes: The result of `collect_stop_causes`.
+        names: The members of a group that is down, followed by the group.
+        standbys: The nodes that an operator has put in standby.
+    """
+    if not explain_stopped(causes, names).code.startswith("pcmk-why-nowhere"):
+        return []
+    lifted = replace(
+        causes,
+        node_blockers={
+            node: code
+            for node, code in causes.node_blockers.items()
+            if node not in standbys or code != "pcmk-ineligible-standby"
+        },
+        locations={
+            name: [item for item in causes.locations.get(name, ()) if not item.id.startswith(constraints.BAN_ID_PREFIX)]
+            for name in names
+        },
+    )
+    return [node for node in causes.node_blockers if not _find_node_blocker(lifted, names, node)]
 
 
 def explain_unpromoted(causes: StopCauses, names: Sequence[str], scores: Mapping[str, float | None]) -> Message:

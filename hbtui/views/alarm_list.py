@@ -102,7 +102,9 @@ def _render_explanation(incident: Incident, view: ViewContext) -> Iterator[Cell]
     yield (f"{format_message('incident-label-next')} ", "muted"), (incident.action.text.text, "text")
     if incident.action.command:
         yield cell(f"$ {incident.action.command}", "calm")
-    for detail in incident.details:
+    for step in incident.further_steps:
+        yield (f"{format_message('incident-label-also')} ", "muted"), (step.text, "text")
+    for detail in incident.key_details:
         reporters = {alarm.node for alarm in incident.alarms if alarm.node and alarm.text == detail.text}
         text = add_reporters(detail.text, list(reporters)) if reporters else detail.text
         yield (f"{view.glyphs.dot} ", "muted"), (text, "text")

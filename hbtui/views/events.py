@@ -91,5 +91,7 @@ def describe(event: ClusterEvent, short_names: Mapping[str, str]) -> Cell:
     """Return an event's text, followed by the user who caused it and their reason."""
     actor = actor_name(event)
     reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
-    text = formatting.shorten_node_names(event.text, short_names)
+    group, separator, rest = event.text.partition(": ")
+    is_repeated = bool(separator) and rest.startswith(f"{group} ")  # a group is often named after its service
+    text = formatting.shorten_node_names(rest if is_repeated else event.text, short_names)
     return (text, "text"), (f"{reason} ({actor})" if actor else "", "muted")

@@ -59,7 +59,10 @@ def render_downtime(preview: ActionPlan | DraftResult, model: impact.NameSource,
         effect.kind for effect in _omit_instance_stops(preview.effects, model.status.groups if model.status else ())
     }
     moves = [effect for effect in preview.effects if effect.kind == "move"]
-    if "stop" in kinds or (isinstance(preview, DraftResult) and preview.stops):
+    only_stops = "stop" in kinds and kinds.isdisjoint(("start", "move"))
+    if only_stops and isinstance(preview, DraftResult) and preview.unconfirmed is None:  # an offered stop is temporary
+        text = format_message("tui-downtime-removed" if preview.deletes else "tui-downtime-final")
+    elif "stop" in kinds or (isinstance(preview, DraftResult) and preview.stops):
         is_final = isinstance(preview, ActionPlan) and "start" not in kinds
         text = format_message("tui-downtime-stopped" if is_final else "tui-downtime-unknown")
     elif any(move.outage_ms is None for move in moves):

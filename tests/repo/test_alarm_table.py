@@ -8,6 +8,7 @@ import re
 from hbcore.api.analysis.alarms import ALARMS, CAUSES
 from hbcore.engine.policy import maintenance
 from hbcore.messages import CATALOG
+from hbcore.messages.coded_text import coded, find_remedy
 from tests.support.paths import ROOT
 
 # Messages with the prefix of an alarm that are not the code of one.
@@ -34,7 +35,28 @@ def test_every_alarm_in_the_source_is_defined() -> None:
 
 def test_every_cause_has_its_messages() -> None:
     assert {kind.cause for kind in ALARMS.values()} <= CAUSES.keys()
-    needed = {kind.fix for kind in ALARMS.values() if kind.fix}
+    needed = set[str]()
     for cause in CAUSES.values():
         needed |= {f"incident-{cause.kind}", f"impact-{cause.impact}", f"step-{cause.step or 'wait'}"}
     assert needed - CATALOG.keys() == set()
+
+
+def test_no_alarm_cites_a_command() -> None:
+    codes = [code for code in CATALOG if code in ALARMS or code.startswith("pcmk-alarm-")]
+    assert [code for code in codes if re.search("hbctl|systemctl", CATALOG[code])] == []
+
+
+def test_every_remedy_can_be_formatted_from_its_alarm() -> None:
+    # Every caller passes these, although the alarm's text omits them.
+    unstated = {
+        "vip-conflict-director": {"address"},
+        "alarm-data-disk-full": {"repair"},
+        "alarm-start-slow": {"group"},
+        "group-blocked": {"group"},
+        "pcmk-alarm-monitor-disabled": {"group"},
+    }
+    for code in (code.removeprefix("remedy-") for code in CATALOG if code.startswith("remedy-")):
+        names = {*re.findall(r"{(\w+)}", CATALOG[code]), *unstated.get(code, ())}
+        if code.startswith("why-"):
+            names |= {"group", "node", "peer"}
+        assert find_remedy(coded(code, **dict.fromkeys(names, "x"))), code

@@ -23,7 +23,7 @@ FUNCTIONS = {
     **dict.fromkeys(("ControlError", "CommandRefusedError", "CheckFailedError", "LabError", "LinkError"), 0),
     **dict.fromkeys(("LogEvent", "PulseLogEvent", "add", "_log", "PlacementFailure"), 0),
     **dict.fromkeys(("make_failure", "LvsEditError"), 0),
-    **dict.fromkeys(("error", "warning", "note", "make_result", "_RequestError", "_log_failure"), 1),
+    **dict.fromkeys(("error", "warning", "note", "make_result", "_RequestError"), 1),
     "_reject_client": 2,
 }
 # Arguments that are added later, by the function itself or by the code that formats the message.

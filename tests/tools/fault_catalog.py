@@ -200,7 +200,7 @@ FAULTS = [
     Fault("file", "A script name is mistyped.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd",
           command=RELOAD),
     Fault("file", "A running group gets a new first address.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"),
-          "hbctl config"),
+          "edited configuration"),
     Fault("file", "The running group was deleted from haresources.", f"{ECHO_GROUP} >{HARESOURCES}",
           "192.168.100.100", command=RELOAD),
     Fault("file", "hbcore.yaml has a syntax error.", f"echo 'x: [' >>{YAML}", "YAML", command=RELOAD),

@@ -43,7 +43,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.engine.policy import admission
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.messages.coded_text import coded, join_reasons, join_sentences
+from hbcore.messages.coded_text import add_remedy, coded, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange
@@ -613,7 +613,7 @@ def find_start_failure(
 
 def _format_reasons(group: GroupStatus) -> str:
     return join_reasons(
-        message.coded
+        add_remedy(message.coded)
         for message in [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
     )
 

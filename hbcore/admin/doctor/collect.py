@@ -22,12 +22,10 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.node_facts import (
     MAX_ITEMS,
     MAX_TEXT_CHARS,
-    AlarmFact,
     BlockedPort,
     ClusterManagerFact,
     ConfigFileDigest,
     ConfigProblemFact,
-    DownGroup,
     HeldGroupFact,
     LinkFact,
     MissingMountPoint,
@@ -126,8 +124,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         local_groups=[display_names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS]
         if status
         else [],
-        alarms=[AlarmFact(a.code, a.severity, a.text[:MAX_TEXT_CHARS]) for a in alarms][:MAX_ITEMS],
-        down_groups=list(find_down_groups(status))[:MAX_ITEMS] if status else [],
+        alarms=[alarm.code for alarm in alarms][:MAX_ITEMS],
         audited=is_netfilter_audited(root, set(processes.values())),
         links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
         if status
@@ -215,16 +212,6 @@ def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
                 data = rename_interfaces(data, links, {link.device: "-" for link in links if link.is_network})
             digest = hashlib.sha256(data).hexdigest()
             yield ConfigFileDigest(name, digest[: 4 if name == "authkeys" else 16])
-
-
-def find_down_groups(status: ClusterStatus) -> Iterator[DownGroup]:
-    """Yield the groups that should be running but are not, except those that already have an alarm."""
-    alarmed = {alarm.subject for alarm in status.alarms}
-    for group in status.groups:
-        if group.is_down and group.name not in alarmed:
-            yield DownGroup(
-                group.display_name, "; ".join(reason.text for reason in group.reasons)[:MAX_TEXT_CHARS] or "-"
-            )
 
 
 # -- Names and addresses -----------------------------------------------------------------------------------------------

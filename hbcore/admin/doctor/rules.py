@@ -40,10 +40,10 @@ class DoctorFinding(Struct, frozen=True):
     Attributes:
         node: The affected node.
         severity: How serious the problem is.
-        code: A "dr-" message code, or the original code of a check problem or an alarm.
+        code: A "dr-" message code, or the original code of a check problem.
         fix: A "fix-" message code, or "" if the text already explains what to do.
         args: The arguments of both messages.
-        text: The formatted text of a check problem or an alarm, otherwise "".
+        text: The formatted text of a check problem, otherwise "".
     """
 
     node: str
@@ -184,19 +184,14 @@ def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
 
 
 def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
-    """Yield findings if hbcored is not running or not enabled, and for its alarms and down groups."""
+    """Yield findings if hbcored is not running, is not enabled or has alarms, which `hbctl status` explains."""
     if not facts.daemon_running:
         severity = Severity.ERROR if peer is not None and peer.daemon_running else Severity.NOTE
         yield DoctorFinding(facts.node, severity, "dr-daemon-stopped", "fix-daemon-stopped")
     elif not facts.enabled_at_boot:
         yield _make_warning(facts, "daemon-not-enabled", "daemon-not-enabled")
-    for alarm in facts.alarms:
-        kind = get_alarm_kind(alarm.code)
-        if not kind.is_diagnosed:
-            severity = Severity.ERROR if alarm.severity == "critical" else Severity.WARNING
-            yield DoctorFinding(facts.node, severity, alarm.code, kind.fix, text=alarm.text)
-    for down_group in facts.down_groups:
-        yield _make_error(facts, "group-down", "group-down", group=down_group.group, reason=down_group.reason)
+    if facts.alarms:
+        yield _make_warning(facts, "alarms", "alarms")
 
 
 def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
@@ -216,9 +211,7 @@ def _diagnose_keepalived_master(facts: NodeFacts) -> Iterator[DoctorFinding]:
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
     """Yield a finding for each configuration file that differs, unless hbcored already has an alarm for that."""
-    if any(
-        get_alarm_kind(alarm.code).cause in ("config", "config-diverged") for alarm in (*local.alarms, *peer.alarms)
-    ):
+    if any(get_alarm_kind(code).cause in ("config", "config-diverged") for code in (*local.alarms, *peer.alarms)):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
     local_digests = {file.name: file.digest for file in local.files}

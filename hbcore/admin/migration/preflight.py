@@ -39,7 +39,7 @@ from hbcore.host.netlink.client import NetlinkClient
 from hbcore.host.procfs import read_text
 from hbcore.host.services import has_systemd
 from hbcore.host.vip_placement import is_link_local
-from hbcore.messages.coded_text import coded
+from hbcore.messages.coded_text import add_remedy, coded
 from hbcore.model.config import ClusterConfig, Problem
 from hbcore.paths import get_config_dir
 
@@ -132,7 +132,7 @@ def _check_cluster(config: ClusterConfig, status: ClusterStatus) -> None:
         raise ControlError("migration-arbiter", node=witness)
     for problem in evaluate_health(status).problems:
         if not get_alarm_kind(problem.code).is_migratable:
-            raise ControlError("migration-unhealthy", node=status.node, problem=problem.text)
+            raise ControlError("migration-unhealthy", node=status.node, problem=add_remedy(problem.coded))
     if {node.config_digest for node in status.nodes} != {f"{config.digest():08x}"}:
         raise ControlError("migration-config-not-loaded", node=status.node)
     for pin in status.location_overrides:

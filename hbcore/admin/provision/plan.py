@@ -26,7 +26,7 @@ from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
-from hbcore.messages.coded_text import coded, join_sentences
+from hbcore.messages.coded_text import add_remedy, coded, join_sentences
 from hbcore.model.config import Severity
 from hbcore.model.keys import TUNNEL_FILES
 from hbcore.tunnel import credentials
@@ -254,6 +254,8 @@ def collect_node_problems(host: Host, nodes: Sequence[str]) -> list[Message]:
 def _list_alarms(status: ClusterStatus, nodes: Sequence[str]) -> Iterator[Message]:
     for node in (node for node in status.nodes if node.name in nodes):
         for problem in status.alarms if node.name == status.node else node.alarms:
-            yield Message(code=problem.code, text=coded("setup-on-node", node=node.name, text=problem.coded))
+            yield Message(
+                code=problem.code, text=coded("setup-on-node", node=node.name, text=add_remedy(problem.coded))
+            )
     if status.node not in nodes:  # otherwise these were among its own alarms
         yield from (Message(code=alarm.code, text=alarm.coded) for alarm in status.alarms if alarm.subject in nodes)

@@ -1,7 +1,7 @@
 """The definition of every alarm and health problem of both backends, and of the causes by which they are grouped.
 
-`ALARMS` says what a code means for the health verdict, heartbeats, incidents, alerts and `hbctl doctor`. No other
-module lists alarm codes for these purposes. `make_alarm` raises an alarm, and fails for a code that has no entry.
+`ALARMS` says what a code means for the health verdict, heartbeats, incidents and alerts. No other module
+lists alarm codes for these purposes. `make_alarm` raises an alarm, and fails for a code that has no entry.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Cause(Struct, frozen=True):
         scope: Which of its problems form one incident: those of the same lost nodes, group, node or subject, those of
             all heartbeat links and interfaces, or all in the cluster.
         impact: The message "impact-IMPACT" says what it means while no group is down.
-        step: The message "step-STEP" says what to do; "" if the text of the alarm does.
+        step: The message "step-STEP" says what to do; "" if the remedy of the alarm does.
         command: The arguments of hbctl for that step, with the placeholders {group}, {node} and {resource}.
         verb: Instead of `command`, the `Action.verb` of that step.
         view: What to look at first.
@@ -62,7 +62,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("node-lost",          "contact", "redundancy",    "check-node", view="events"),
     Cause("no-coordinator",     "cluster", "no-failover",   "wait"),
     Cause("unmanaged-node",     "subject", "no-failover"),
-    Cause("duplicate-name",     "subject", "redundancy"),
+    Cause("duplicate-name",     "subject", "redundancy",    "rename-host"),
     Cause("disk-not-released",  "group",   "blocked"),
     Cause("stop-failed",        "group",   "blocked",       "stop-by-hand", verb="cleanup", view="logs"),
     Cause("address-conflict",   "group",   "clients"),
@@ -113,6 +113,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("secret",             "cluster", "later"),
     Cause("restart",            "node",    "later"),
     Cause("unit",               "node",    "later"),
+    Cause("alert-delivery",     "cluster", "no-alerts",     command="alert test"),
     Cause("state-file",         "node",    "none"),
     Cause("disagreement",       "cluster", "later",         view="links"),
     Cause("node-stopped",       "subject", "redundancy",    "start-node"),
@@ -152,8 +153,6 @@ class AlarmKind(Struct, frozen=True):
         is_restatement: It only repeats what an alarm of the same incident says better.
         is_part_of_join: A node that has just joined may have it for a moment.
         is_migratable: It does not prevent a migration to Pacemaker, which carries the condition over.
-        is_diagnosed: `hbctl doctor` finds the same problem by itself.
-        fix: The message with which `hbctl doctor` says what to do; "" if the text of the alarm does.
     """
 
     cause: str
@@ -168,19 +167,18 @@ class AlarmKind(Struct, frozen=True):
     is_restatement: bool = False
     is_part_of_join: bool = False
     is_migratable: bool = False
-    is_diagnosed: bool = False
-    fix: str = ""
 
 
 AT_ONCE, SOON, LATER = 1.0, 5.0, 60.0  # alert delays in seconds
 _SUMMARY = AlarmKind("peer-report", "warning", "", None, is_summary=True, is_migratable=True)
-_DUPLICATE_NAME = AlarmKind("duplicate-name", "critical", "host", SOON, fix="fix-duplicate-node-name")
+_DUPLICATE_NAME = AlarmKind("duplicate-name", "critical", "host", SOON)
 _UNVERIFIED = AlarmKind("unverified", "warning", "", None)
 
 # An entry "why-BLOCKER" makes hbcored raise an alarm for a group that cannot start because of that blocker.
 # fmt: off
 ALARMS: dict[str, AlarmKind] = {
     # Contact between nodes, the most specific cause first
+    "alarm-left-blocked":           AlarmKind("node-lost", "critical", "contact", AT_ONCE, is_redundancy_only=True),
     "alarm-no-heartbeat":           AlarmKind("node-lost", "critical", "contact", SOON, is_redundancy_only=True),
     "alarm-no-majority":            AlarmKind("no-quorum", "critical", "contact", SOON),
     "pcmk-why-no-quorum":           AlarmKind("no-quorum", "critical", "", SOON),
@@ -224,15 +222,17 @@ ALARMS: dict[str, AlarmKind] = {
     "incarnation-damaged":          AlarmKind("state-file", "warning", "host", LATER),
     "alarm-disk-lock":              AlarmKind("disk-lock", "critical", "host", SOON, is_redundancy_only=True),
     "alarm-watchdog":               AlarmKind("watchdog", "warning", "host", LATER),
-    "alarm-restart-would-fail":     AlarmKind("restart", "critical", "host", SOON, is_redundancy_only=True,
-                                              fix="fix-reinstall"),
+    "alarm-restart-would-fail":     AlarmKind("restart", "critical", "host", SOON, is_redundancy_only=True),
     "alarm-hostname-changed":       AlarmKind("restart", "warning", "host", LATER),
     "alarm-ha-cf-invalid":          AlarmKind("restart", "warning", "host", LATER),
-    "alarm-unit-enabled":           AlarmKind("unit", "warning", "host", LATER, is_diagnosed=True),
+    "alarm-unit-enabled":           AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-gates-failed":      AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-ungated":           AlarmKind("unit", "warning", "host", LATER),
     "alarm-unit-unusable":          AlarmKind("unit", "warning", "host", LATER),
     "alarm-units-unchecked":        AlarmKind("unit", "warning", "host", LATER),
+    # It sends no alert, which would fail in the same way.
+    "alarm-alert-delivery":         AlarmKind("alert-delivery", "warning", "host", None, "isolation",
+                                              is_migratable=True),
     "health-node":                  AlarmKind("node-stopped", "warning", "", None, "node", is_restatement=True),
     "health-standby":               AlarmKind("standby", "warning", "", None, is_migratable=True),
     "health-maintenance":           AlarmKind("maintenance", "warning", "", None),
@@ -243,7 +243,7 @@ ALARMS: dict[str, AlarmKind] = {
     "alarm-link":                   AlarmKind("link", "warning", "contact", LATER),
     "pcmk-link":                    AlarmKind("link", "warning", "", LATER),
     "health-link":                  AlarmKind("link", "warning", "", None, "contact", is_restatement=True),
-    "alarm-interface-missing":      AlarmKind("interface", "warning", "host", LATER, is_diagnosed=True),
+    "alarm-interface-missing":      AlarmKind("interface", "warning", "host", LATER),
     "alarm-ping-unreachable":       AlarmKind("ping", "warning", "ping", LATER, "isolation"),
     "alarm-ping-flapping":          AlarmKind("ping", "warning", "ping", LATER, "isolation"),
     "health-ping":                  AlarmKind("ping", "warning", "", None, "isolation", is_restatement=True),

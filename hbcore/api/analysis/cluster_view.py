@@ -210,6 +210,10 @@ class _GroupMerger:
         return self._groups[status.node].get(name)
 
     def _merge_group(self, group: GroupStatus) -> GroupStatus:
+        if group.withheld_nodes:
+            group = replace(
+                group, withheld_nodes=[node for node in group.withheld_nodes if self._is_withheld(group, node)]
+            )
         if group.node is None:
             return replace(group, reasons=self._collect_reasons(group))
         owner = self._peers.get(group.node)
@@ -233,6 +237,11 @@ class _GroupMerger:
             failback=own.failback,
             failover_blocker=blocker or group.failover_blocker,
         )
+
+    def _is_withheld(self, group: GroupStatus, node: str) -> bool:
+        """True unless the node denies it. The heartbeats of a standby do not show whether it has other obstacles."""
+        own = self._find_group(self._peers[node].status, group.name) if node in self._peers else None
+        return own is None or node in own.withheld_nodes
 
     def _merge_resource(self, known: ResourceStatus, reported: ResourceStatus, owner: PeerStatus) -> ResourceStatus:
         if known.node == self._status.node:  # a second copy, of which the owner knows nothing

@@ -43,7 +43,7 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
-from hbcore.messages.coded_text import DataArgument, coded, get_argument, join_reasons, ref_of
+from hbcore.messages.coded_text import DataArgument, coded, find_remedy, get_argument, join_reasons, ref_of
 from hbcore.messages.short_names import build_short_names
 from hbcore.messages.text_width import display_width
 
@@ -57,13 +57,15 @@ FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed
 
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
-_CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone")
+_CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
 _DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
 _LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
 _UNEXPLAINED_OUTAGE_KINDS = ("group-down", "node-lost", "node-fenced")  # they do not say why no node takes over
 _EFFECTS = ("down", "blocked", "unknown", "answers", "stopping", "starting")  # on a group, the worst first
+# Each of these tells of the same failures of a group, as seen by another node or at another time.
+_FAILURE_ACCOUNTS = frozenset(code for code, kind in ALARMS.items() if kind.cause == "service-failed")
 _CAUSE_RANKS = {kind: rank for rank, kind in enumerate(CAUSES)}
 _CODE_RANKS = {code: rank for rank, code in enumerate(ALARMS)}
 
@@ -102,6 +104,7 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
             lost node is back, the downtime takes precedence.
         impact: What it means for the services.
         further_impact: The part of `impact` that `title` does not state; null if there is none.
+        further_steps: What else to do, after or instead of `action`.
         details: Its health problems, the most telling first, followed by the events that belong to it.
         alarms: Its alarms, from every node that reports them.
         nodes: The nodes that have lost contact, or else the node on which the fault lies, if there is one.
@@ -118,11 +121,29 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
     impact: Message
     further_impact: Message | None = None
     action: NextAction
+    further_steps: list[Message] = []
     details: list[HealthProblem] = []
     alarms: list[Alarm] = []
     nodes: list[str] = []
     groups: list[str] = []
     is_contact_loss: bool = False
+
+    @property
+    def key_details(self) -> list[HealthProblem]:
+        """The `details` for a person to read: those that repeat neither another detail, the effect nor the advice."""
+        details = self.details
+        if sum(item.code in UNAVAILABLE_CODES for item in details) == 1:
+            details = [item for item in details if item.code not in UNAVAILABLE_CODES]
+        best_account = next((item.code for item in details if item.code in _FAILURE_ACCOUNTS), "")
+        selected: list[HealthProblem] = []
+        for item in details:
+            if item.text == self.action.text.text or (item.code in _FAILURE_ACCOUNTS and item.code != best_account):
+                continue
+            error = get_argument(item.coded, "detail") or get_argument(item.coded, "reason")
+            is_failure_event = item.code in FAILURE_EVENTS and item.state == "ok"
+            if not (is_failure_event and error and any(error in other.text for other in selected)):
+                selected.append(item)
+        return selected
 
 
 def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -> list[Incident]:
@@ -628,6 +649,9 @@ class _Narrator:
         times = self._list_times(story)
         times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
+        actions = [story.action]
+        if (restoration := self._advise_on_override(story.action)) is not None:
+            actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
         return Incident(
             key=self._draft.key,
             kind=story.kind,
@@ -637,7 +661,8 @@ class _Narrator:
             title=_to_message(title),
             impact=Message(code="impact", text=join_reasons(impact)),
             further_impact=Message(code="impact", text=join_reasons(further_impact)) if further_impact else None,
-            action=story.action,
+            action=actions[0],
+            further_steps=self._list_further_steps(actions),
             details=self._list_details(story.events),
             alarms=self._alarms,
             nodes=list(story.nodes),
@@ -677,6 +702,49 @@ class _Narrator:
             command = format_action(action, self._status.display_names)
         text = _to_message(coded(f"step-{step}", **args))
         return NextAction(text=text, command=command, action=action, view=view)
+
+    def _advise_on_override(self, repair: NextAction) -> NextAction | None:
+        """Return how to lift a standby or ban that keeps one of the groups down. The view remains that of `repair`."""
+        if self._has_sign_of_life():
+            return None  # the other side may still be serving
+        groups = (self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES)
+        group = next((group for group in groups if group.withheld_nodes), None)
+        if group is None:
+            return None
+        node = group.withheld_nodes[0]
+        args = {"group": group.display_name, "node": node}
+        if any(
+            ban.kind == "ban" and (ban.group, ban.node) == (group.name, node) for ban in self._status.location_overrides
+        ):
+            text = coded("step-lift-ban", **args)
+            action = Action(verb="group-unpin", group=group.name)
+        else:
+            text = coded("step-lift-standby", **args)
+            action = Action(verb="online", node=node)
+        for override in self._status.state_overrides:
+            if (override.kind, override.subject) == ("standby", node) and override.by:
+                origin = coded(
+                    "standby-because" if override.reason else "standby-by", by=override.by, reason=override.reason
+                )
+                text = coded("step-with-origin", step=text, origin=origin)
+        command = format_action(action, self._status.display_names)
+        return replace(repair, text=_to_message(text), command=command, action=action)
+
+    def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
+        """Return the actions after the first, and the alarms' remedies that none of the actions repeats."""
+        steps = []
+        for action in actions[1:]:
+            if action.command in action.text.text:
+                steps.append(action.text.coded)
+            else:
+                steps.append(coded("step-with-command", step=action.text, command=action.command))
+        has_cleanup = any(item.action is not None and item.action.verb == "cleanup" for item in actions)
+        for finding in self._findings:
+            remedy = find_remedy(finding.problem.coded)
+            is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
+            if remedy and not is_repeated and not (has_cleanup and finding.code in _FAILURE_ACCOUNTS):
+                steps.append(remedy)
+        return [_to_message(step) for step in dict.fromkeys(steps)]
 
     # -- Impact --------------------------------------------------------------------------------------------------------
 
@@ -720,6 +788,9 @@ class _Narrator:
                     by_effect["unknown"][group.name] = group
                 elif group.state != "maintenance":
                     by_effect[group.state if group.state in _EFFECTS else "down"][group.name] = group
+        if by_effect["down"] and by_effect["unknown"]:  # a lost group must not hide behind its stopped dependent
+            both = by_effect["unknown"] | by_effect["down"]
+            return _Phrase("effect-unknown", {"group": [group.display_name for group in both.values()]})
         for effect, affected in by_effect.items():
             if len(affected) > 1:
                 return _Phrase(f"effect-{effect}-many", values={"count": len(affected)})
@@ -811,6 +882,8 @@ class _Narrator:
             return "fence-failed"
         if state == "fencing" or (is_single and "pcmk-node-fencing" in self._codes):
             return "node-fencing"
+        if is_single and "alarm-left-blocked" in self._codes:
+            return "left-blocked"
         if state == "confirmed":
             return "node-confirmed-off"
         if any(_get_nested_code(alarm.coded) == "pcmk-alarm-unclean-alive" for alarm in self._alarms):
@@ -876,6 +949,11 @@ class _Narrator:
     def _advise_on_contact_loss(self, kind: str, diagnosed: Alarm | None) -> NextAction:
         draft = self._draft
         node = ", ".join(draft.lost) or "-"
+        if kind == "left-blocked":
+            group = next(
+                _get_name(alarm.coded, "group") for alarm in self._alarms if alarm.code == "alarm-left-blocked"
+            )
+            return self._advise("stop-and-rejoin", view="events", node=node, group=group)
         if kind == "stop-fenced":
             assert draft.loss is not None and draft.loss.stop_failure is not None
             resource = get_argument(draft.loss.stop_failure.coded, "resource") or "-"
@@ -891,7 +969,7 @@ class _Narrator:
         if kind == "one-way":
             return self._advise("firewall", command="hbctl system firewall", view="links", node=node)
         if kind == "node-unclean":
-            return NextAction(text=_to_message(self._alarms[0].coded))
+            return NextAction(text=_to_message(coded("remedy-pcmk-alarm-unclean-alive", node=node)))
         if self._has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
         if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:
@@ -1010,8 +1088,9 @@ class _Narrator:
             command = format_action(action, {group.name: group.display_name} if group else {})
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
+        text = coded(f"step-{cause.step}", **args) if cause.step else find_remedy(lead.problem.coded)
         return NextAction(
-            text=_to_message(coded(f"step-{cause.step}", **args) if cause.step else lead.problem.coded),
+            text=_to_message(text or lead.problem.coded),  # a problem without a remedy quotes an error that has one
             command=command,
             action=action,
             view=cause.view,

@@ -23,7 +23,7 @@ from hbcore.api.file_lock import is_known_locked
 from hbcore.api.sanitize import sanitize_text
 from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.messages.coded_text import coded
-from hbcore.paths import LOCK_FILE
+from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
 
 MAX_REPLY_BYTES = 16 << 20  # per line; a status with 2,000 resources takes 0.3 MiB
 NO_DAEMON_ERRNOS = (errno.ENOENT, errno.ECONNREFUSED, errno.ENOTDIR, errno.ECONNRESET, errno.EPIPE)
@@ -153,11 +153,22 @@ def _is_daemon_running(socket_path: Path) -> bool:
     return socket_path.name == SOCKET_NAME and is_known_locked(socket_path.with_name(LOCK_FILE))
 
 
+def _is_unconfigured() -> bool:
+    """True if this host is known to have no ha.cf. The user may lack the permission to look."""
+    try:
+        (get_config_dir() / "ha.cf").lstat()
+    except OSError as error:
+        return error.errno == errno.ENOENT
+    return False
+
+
 def translate_connect_error(path: Path, error: OSError) -> ControlError:
     """Convert an error from connect(2) on the control socket into a `ControlError`."""
     if error.errno in (errno.EACCES, errno.EPERM):
         return ControlError("socket-not-permitted", path=path)
     if error.errno in NO_DAEMON_ERRNOS:
+        if path == get_runtime_dir() / SOCKET_NAME and _is_unconfigured():
+            return ControlError("no-daemon", coded("no-cluster", directory=get_config_dir()))
         return ControlError("no-daemon", path=path)
     return ControlError("socket-error", path=path, error=error.strerror or error)
 

@@ -429,6 +429,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         promoted_max: How many of them may be promoted; 0 if it is not promotable.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
+        withheld_nodes: If the group should run and no node is able to start it, the nodes that only an operator's
+            standby or ban keeps from trying.
         has_checks: Whether the group or one of its resources has a health check, even if there is no result.
         health: The combined result of the group's health checks on each node, from the heartbeats. Empty if it has no
             checks.
@@ -462,6 +464,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     health: dict[str, CheckState] = {}
     maintenance: Literal["off", "pending", "on", "ending"] = "off"
     interruption: Literal["", "planned", "unplanned"] = ""
+    withheld_nodes: list[str] = []
 
     @property
     def display_name(self) -> str:

@@ -22,6 +22,7 @@ from hbcore.daemon.api.reasons import (
     explain_missing_replica,
     explain_not_running,
     format_macs,
+    has_left_blocked,
     refuses_start,
 )
 from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_ping_up, list_ping_targets, to_unix_time
@@ -98,6 +99,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
 
     for peer in state.peers.values():
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
+        _add_departure_alarm(state, peer, inputs, now_ns, alarm)
     _add_cluster_alarms(state, inputs, now_ns, alarm)
     _add_host_alarms(state, inputs, alarm)
     _add_fence_device_alarms(state, inputs, alarm)
@@ -157,6 +159,10 @@ def _add_host_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm
         alarm("alarm-restart-would-fail", state.node_name, node=state.node_name, reason=inputs.install_error)
     for warning in inputs.unit_warnings:
         alarm(warning.code, warning.subject, node=state.node_name, **warning.args)
+    for failure in inputs.alert_failures:
+        alarm(
+            "alarm-alert-delivery", failure.location, node=state.node_name, target=failure.target, reason=failure.reason
+        )
     if inputs.is_migrating:
         alarm("alarm-migration", "")
     if inputs.new_hostname:
@@ -247,6 +253,18 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         remaining = format_remaining_links(peer, unrelated, silent_links)
         reason = coded(causes[name][0], **causes[name][1]) if name in causes else ""
         alarm("alarm-link", name, peer.links[name].heard_ns, node=peer.name, link=name, left=remaining, reason=reason)
+
+
+def _add_departure_alarm(
+    state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm
+) -> None:
+    """Raise an alarm if the peer has shut down after a failed stop. Only its events have the error."""
+    groups = [group for group in state.groups.values() if has_left_blocked(state, peer, group, now_ns)]
+    if not groups:
+        return
+    names = abbreviate_names([group.definition.display_name for group in groups])
+    reason = inputs.failures.get((peer.name, groups[0].name)) or coded("error-in-log", node=peer.name)
+    alarm("alarm-left-blocked", peer.name, peer.heard_ns, node=peer.name, group=names, reason=reason)
 
 
 def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: RaiseAlarm) -> None:

@@ -61,7 +61,7 @@ from hbcore.history.event_log import ALARM_ACK_CODE, EventLog
 from hbcore.history.journal import JournalReader
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
-from hbcore.messages.coded_text import coded, split_first_sentence
+from hbcore.messages.coded_text import add_remedy, coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration
 from hbcore.model import events
@@ -448,7 +448,8 @@ class DaemonBackend:
         )
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
-        return make_message(code, **_format_args(code, args, self._engine.state.config.display_names))
+        text = coded(code, **_format_args(code, args, self._engine.state.config.display_names))
+        return Message(code=code, text=add_remedy(text))
 
     def _message_args(self, name: str, peer: str) -> dict[str, str]:
         """Return the message arguments for a plan step that concerns the group `name` and the target node `peer`."""
@@ -467,7 +468,8 @@ class DaemonBackend:
             message = None
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
-                message = make_message(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
+                text = coded(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
+                message = Message(code=message_code, text=add_remedy(text))
             effects.append(
                 PlannedEffect(
                     kind=step.kind,
@@ -490,8 +492,8 @@ class DaemonBackend:
         if "reason" in args:
             peer = args.get("other", args.get("node", ""))
             why_args = self._message_args(dict(engine_args).get("group", ""), peer) | args | {"node": peer}
-            args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
-        return make_message(code, **args)
+            args["reason"] = add_remedy(coded(f"why-{args['reason']}", **why_args))  # it is about the target node
+        return Message(code=code, text=add_remedy(coded(code, **args)))
 
     def _to_api_plan(self, action: Action, plan: CommandPlan, held: Container[str]) -> ActionPlan:
         names = self._engine.state.config.display_names

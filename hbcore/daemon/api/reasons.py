@@ -14,6 +14,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
@@ -23,7 +24,7 @@ from hbcore.engine.state import EngineState
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import RELATIONS, SECOND
-from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.heartbeat import GroupRunState, NodeMode
 
 GROUP_STATES: dict[GroupRunState, GroupState] = {
     GroupRunState.STOPPED: "stopped",
@@ -34,7 +35,8 @@ GROUP_STATES: dict[GroupRunState, GroupState] = {
     GroupRunState.BLOCKED: "blocked",
     GroupRunState.UNKNOWN: "unknown",
 }
-STILL_SERVED_CODES = ("vip-answers", Blocker.STILL_ANSWERS)  # the group's owner is lost, but has not stopped it
+# The group's owner is lost, but has not stopped it.
+STILL_SERVED_CODES = ("vip-answers", "left-blocked", Blocker.STILL_ANSWERS)
 # These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
 TAKEOVER_PROGRESS_CODES = ("why-fencing", "why-grace-period", "why-initdead", "why-vote-pending", "why-probing")
 
@@ -247,7 +249,23 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     # No node is fenced for a group whose takeover has to wait.
     if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS, "fencing", "grace-period"):
         return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
+    is_unproven = code in ("vip-answers", "host-answers", "waits-for-fencing")
+    if is_unproven and any(has_left_blocked(state, peer, group, now_ns) for peer in state.peers.values()):
+        return "left-blocked"
     return code
+
+
+def has_left_blocked(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has shut down although it failed to stop the group, and is not known to be off since.
+
+    Such a peer sends no goodbye, so the engine treats it as lost.
+    """
+    if peer.report.mode is not NodeMode.LEAVING or peer.state(now_ns) is not PeerState.LOST:
+        return False
+    report = peer.group_report(group.wire_id)
+    if report is None or report.state is not GroupRunState.BLOCKED:
+        return False
+    return not off.permits(state, peer, off.Purpose.SKIP_FENCING, now_ns)
 
 
 def refuses_start(peer: PeerView, group: Group) -> bool:

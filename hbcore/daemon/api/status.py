@@ -25,6 +25,7 @@ from hbcore.api.schema.status import (
     ClusterStatus,
     EffectiveSetting,
     FenceDeviceStatus,
+    GroupState,
     GroupStatus,
     LinkStatus,
     LocationOverride,
@@ -48,6 +49,7 @@ from hbcore.daemon.api.reasons import (
     find_maintained_holder,
     get_group_run_state,
     get_maintenance_stage,
+    has_left_blocked,
     list_reasons,
 )
 from hbcore.daemon.api.status_inputs import StatusInputs, get_peer_flags, is_ping_up, list_ping_targets, to_unix_time
@@ -55,7 +57,7 @@ from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -275,7 +277,8 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
     link_state = link.state(now_ns, state.config.timing, state.lease)
     if link_state != "up" and name in inputs.link_causes:
         code, args = inputs.link_causes[name]
-    if peer.left:
+    is_lost = link_state == "down"
+    if peer.left or (is_lost and any(has_left_blocked(state, peer, group, now_ns) for group in state.groups.values())):
         code, args = "link-node-stopped", {}
     if not code and link_state != "up":
         code, args = f"link-is-{link_state}", {}
@@ -346,6 +349,7 @@ def _build_group(
         failover_blocker=_find_failover_blocker(state, inputs, group, holder, now_ns)
         if run_state == "started"
         else None,
+        withheld_nodes=_list_withheld_nodes(state, group, holder, run_state, now_ns),
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
         interruption="" if run_state == "started" else interruption.classify(state, group, now_ns),
@@ -401,6 +405,29 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
     holders = state.silent_holders(group, now_ns) if state.uses_majority else []
     names = [peer.name for peer in holders if not off.permits(state, peer, Purpose.TAKE_OVER, now_ns, group)]
     return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
+
+
+def _list_withheld_nodes(
+    state: EngineState, group: Group, holder: str, run_state: GroupState, now_ns: int
+) -> list[str]:
+    """Return the value for `GroupStatus.withheld_nodes`. A pin withholds no node, because it is only a preference."""
+    if run_state in ("started", "blocked") or not state.is_enabled(group.name):
+        return []
+    standbys = [node for node in group.definition.prefer if state.is_standby(node)]
+    if not standbys or not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
+        return []
+    if run_state in ("starting", "stopping") and holder in standbys:
+        return []
+    is_planned = interruption.classify(state, group, now_ns) == "planned"
+    withheld = []
+    for node in group.definition.prefer:
+        if eligibility.find_blocker(state, node, group, now_ns, CONSTRAINT_BLOCKERS | STANDBY_BLOCKERS):
+            continue
+        if node in standbys:
+            withheld.append(node)
+        elif is_planned or not state.has_failed_earlier(node, group):  # the advice must not change with each retry
+            return []
+    return withheld
 
 
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:

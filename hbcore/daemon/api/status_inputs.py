@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
+from hbcore.alerts.dispatcher import DeliveryFailure
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.lvs import LvsDirector
@@ -62,6 +63,7 @@ class StatusInputs(Struct):
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
     unit_warnings: list[UnitWarning] = field(default_factory=list)
+    alert_failures: Sequence[DeliveryFailure] = ()  # AlertDispatcher.failures
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     missing_disks: Sequence[RequiredDisk] = ()

@@ -8,15 +8,12 @@ MESSAGES = {
     "units-unchecked": "cannot ask systemd about the units: {reason}",
     "dr-unchecked-systemd": "cannot ask systemd which services are enabled or running",
     "fix-unchecked-systemd": "run `systemctl status` to see the error",
-    "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node. Run `systemctl "
-    "disable {unit}` on {node}",
-    "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not in "
-    "effect. Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, and run `systemctl "
-    "daemon-reload`",
+    "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node",
+    "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not "
+    "in effect",
     "alarm-unit-gates-failed": "{node} cannot update the gates or permits of its units, so systemd may allow or refuse "
     "the wrong starts: {reason}",
-    "alarm-unit-unusable": "{group} cannot start on {node}, because systemd has not loaded {unit} ({state}). See "
-    "`systemctl status {unit}` on {node}",
+    "alarm-unit-unusable": "{group} cannot start on {node}, because systemd has not loaded {unit} ({state})",
     "alarm-units-unchecked": "{node} cannot ask systemd whether the cluster's services start at boot: {reason}",
     "gates-step-remove": "Remove the gate of {unit}",
     "gates-left-stopped": "{unit} is left stopped and disabled. Start or enable it only if no other node uses its data",

@@ -120,7 +120,7 @@ MESSAGES: dict[str, str] = {
     "will not be read or modified",
     "state-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. Group ownership, the settings last "
     "agreed with the peer, overrides stored only on this node (standby, moved and stopped groups) and failback counts "
-    "were lost: check `hbctl status` and reapply missing overrides",
+    "were lost",
     "incarnation-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. The incarnation number (start "
     "counter) is derived from the clock instead",
     "state-unreadable": "{path} cannot be read: {reason}",

@@ -19,6 +19,7 @@ MESSAGES: dict[str, str] = {
     "alert-impact": "Impact: {impact}",
     "alert-next": "Next: {action}",
     "alert-command": "Command: {command}",
+    "alert-also": "Also: {action}",
     "alert-detail": "Detail: {text}",
     "alert-footer": "Reported by {node}. Run `hbctl status` there for details.",
     "alert-late": "This alert could not be sent at {at} and was delayed by {duration}.",
@@ -31,6 +32,8 @@ MESSAGES: dict[str, str] = {
     "alert-resolved-sent": "alert sent: [RESOLVED] {cause}",
     "alert-failed": "alert delivery via {target} failed: {reason}. The alert is queued for retry",
     "alert-sender-failed": "alerts cannot be sent ({reason}). They are queued for retry",
+    "alarm-alert-delivery": "{node} cannot deliver alerts to {target}: {reason}",
+    "alert-any-recipient": "any recipient",
     # Delivery results
     "alert-timeout": "no response within {seconds} s",
     "alert-unsupported-url": "not a URL that Apprise supports (see `apprise --details`). For email, use "

@@ -62,6 +62,8 @@ MESSAGES: dict[str, str] = {
     "bad-target": "{target} is not a valid target. Use a socket path or [USER@]HOST[:PORT].",
     "no-daemon": "hbcored is not running on this node (no response on {path}). Run `systemctl start hbcored`; if that "
     "fails, run `hbctl config check`.",
+    "no-cluster": "hbcored is not running on this node, and no cluster is configured in {directory}. Create one with "
+    "`hbctl cluster setup`, or connect to a node with --host.",
     "socket-not-permitted": "Permission denied for {path}. Use sudo, or join the group haclient (read-only: haviewer).",
     "socket-error": "Cannot connect to {path}: {error}.",
     "no-response": "{target} accepted the connection but did not respond within {seconds:g} s. hbcored may be "

@@ -302,7 +302,7 @@ MESSAGES: dict[str, str] = {
     "show-gaps": "protection gaps",
     "show-gap": "protection gap {code}: {text}",
     "show-pending": "pending commands: {count}",
-    "show-alarms": "alarms",
+    "show-alarms": "alarms (`hbctl status` says what to do)",
     "show-nodes": "nodes",
     "show-links": "links",
     "show-pings": "ping nodes",

@@ -191,17 +191,13 @@ MESSAGES: dict[str, str] = {
     "config-files-applied": "configuration version {version} applied from the edited files",
     "config-helper-failed": "the helper process failed: {error}",
     "alarm-config-diverged": "{node} and {peers} have committed different configurations. Running groups continue, "
-    "but may not fail over. Run `hbctl config apply --force` on the node with the correct one",
+    "but may not fail over",
     "alarm-config-outdated": "{node} runs configuration version {version} instead of {newest}, and takes over no "
-    "group. If it cannot fetch the files, it cannot verify that they include its own changes. Compare `hbctl "
-    "config history` on the nodes before you replace its files with `hbctl config copy`",
-    "alarm-config-lost": "{node} runs configuration version {version}, and takes over no group. No server with version "
-    "{newest} is up. Start that server, or continue without its changes on another server: `hbctl config apply --local "
-    "--force`",
-    "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs. Run "
-    "`hbctl config apply` or `hbctl config discard` there",
-    "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used. Correct it, or run `hbctl "
-    "config discard`: {error}",
+    "group. If it cannot fetch the files, it cannot verify that they include its own changes",
+    "alarm-config-lost": "{node} runs configuration version {version}, and takes over no group. No server with "
+    "version {newest} is up",
+    "alarm-config-edited": "the configuration on {node} was edited by hand, and version {version} still runs",
+    "alarm-config-invalid": "the edited configuration on {node} is invalid and is not used: {error}",
     "alarm-ha-cf-invalid": "hbcored on {node} could not start again with the edited ha.cf: {error}",
     "alarm-members-edited": "{node} ignores an edited file: {error}",
     "members-edited": "the node list ({listed}) differs from the committed one ({members}). Change it with `hbctl "
@@ -211,8 +207,7 @@ MESSAGES: dict[str, str] = {
     "hbcored-members-edited": "ha.cf is ignored, because its node list differs from the committed one ({members}). "
     "To restore it, run `hbctl config discard`. Only if no running node has the old list, as after renaming the nodes "
     "of a stopped cluster, run `hbctl config apply --local --force` while hbcored is stopped.",
-    "why-edited-here": "{group} does not start on {node}, where its resources were edited by hand. Run `hbctl config "
-    "apply` there (with --local if the node is alone), or `hbctl config discard`",
+    "why-edited-here": "{group} does not start on {node}, where its resources were edited by hand",
     "show-applying": "applying version {version} ({done} of {total} nodes)",
     "edits-committed": "The edited files are committed as version {version}.",
     "edits-proposed": "The edited files are not committed yet, and version {version} still runs. They take effect "
@@ -243,6 +238,5 @@ MESSAGES: dict[str, str] = {
     "running hbcored restores it. Reload once `hbctl config history` lists the version again.",
     "config-version-damaged": "the newest configuration version on {node}, {path}, is damaged. The node starts no "
     "group until a peer supplies that version, or you commit the files with `hbctl config apply --local --force`",
-    "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it: "
-    "see `hbctl events`",
+    "alarm-config-unloaded": "{node} has committed configuration version {version}, but has not been able to load it",
 }

@@ -46,7 +46,7 @@ MESSAGES: dict[str, str] = {
     "{peer_macs}",
     "dr-daemon-stopped": "hbcored is not running, so this node cannot monitor or take over services",
     "dr-daemon-not-enabled": "hbcored is not enabled at boot, so this node will not rejoin after a reboot",
-    "dr-group-down": "group {group} is not running on any node: {reason}",
+    "dr-alarms": "hbcored has alarms",
     "dr-config-differs": "{name} differs from the copy on {node}: after a failover, a service may use different "
     "settings or fail to start",
     "dr-keys-differ": "authkeys differs from the copy on {node}: nodes with different keys reject each other's "
@@ -95,11 +95,10 @@ MESSAGES: dict[str, str] = {
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",
-    "fix-reinstall": "reinstall hbtui with this host's current Python, then: hbctl system reload",
     "fix-port-blocked": "add the rules printed by: hbctl system firewall",
     "fix-daemon-stopped": "systemctl enable --now hbcored (if not yet installed: hbctl system install service)",
     "fix-daemon-not-enabled": "systemctl enable hbcored (if not yet installed: hbctl system install service)",
-    "fix-group-down": "check the group with `hbctl status`, and its script output with `hbctl resource logs RESOURCE`",
+    "fix-alarms": "see `hbctl status`",
     "fix-config-differs": "on the node with the correct configuration: hbctl config copy; then on both: hbctl system "
     "reload",
     "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
@@ -108,7 +107,6 @@ MESSAGES: dict[str, str] = {
     "fix-mount-point": "mkdir -p {path}",
     "fix-mount-point-like-peer": "mkdir -p {path} (it exists on {other})",
     "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
-    "fix-duplicate-node-name": "hostnamectl set-hostname NAME on one of them, then restart hbcored on both",
     "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
     "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",
     "fix-user": "on {other}: stop the services of {user}, run `groupmod -g {gid} GROUP` and `usermod -u {uid} "

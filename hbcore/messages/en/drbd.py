@@ -107,25 +107,21 @@ MESSAGES: dict[str, str] = {
     "Remove it from hbcore.yaml to require a confirmation",
     # Alarms, health and forecasts
     "alarm-drbd-disconnected": "{group}: DRBD resource {resource} on {node} is not connected to {peer}, so nothing is "
-    "replicated. Check the replication link, and DRBD on {peer}",
+    "replicated",
     "alarm-drbd-standalone": "{group}: DRBD resource {resource} on {node} is StandAlone, and will not reconnect by "
-    "itself. Find the cause in the kernel log, then run `drbdadm connect` for it on {node}",
-    "alarm-drbd-down": "{group}: DRBD resource {resource} is down on {node}, so nothing is replicated. Run `drbdadm "
-    "up` for it there, and check drbd.service",
-    "alarm-drbd-resync": "{group}: DRBD resource {resource} is resyncing to {node}, so there is only one current copy. "
-    "Follow its progress with `hbctl drbd status`",
-    "alarm-drbd-diskless": "{group}: DRBD resource {resource} has no disk on {node}. Find the cause in the kernel log "
-    "there, then run `drbdadm attach` for it",
-    "alarm-drbd-not-in-sync": "{group}: DRBD resource {resource} is {disk} on {node}, and no resync is running. See "
-    "`hbctl drbd status` and the kernel log",
+    "itself",
+    "alarm-drbd-down": "{group}: DRBD resource {resource} is down on {node}, so nothing is replicated",
+    "alarm-drbd-resync": "{group}: DRBD resource {resource} is resyncing to {node}, so there is only one current copy",
+    "alarm-drbd-diskless": "{group}: DRBD resource {resource} has no disk on {node}",
+    "alarm-drbd-not-in-sync": "{group}: DRBD resource {resource} is {disk} on {node}, and no resync is running",
     "alarm-drbd-unknown": "{group}: the state of DRBD resource {resource} on {node} cannot be read: {error}",
     "alarm-drbd-config": "{group}: the configuration of DRBD resource {resource} on {node} cannot be read: {error}",
     "alarm-drbd-no-data": "{group}: DRBD resource {resource} is {disk} on {node} and not connected to {peer}, so its "
-    "services have no access to their data. Check the disk and the replication link",
+    "services have no access to their data",
     "alarm-drbd-blocks-differ": "{group}: DRBD resource {resource} has blocks that differ between {node} and {peer}, "
-    "as `drbdadm verify` reports. Find the cause, then resync them with `drbdadm disconnect` and `drbdadm connect`",
+    "as `drbdadm verify` reports",
     "alarm-drbd-split-brain": "{group}: DRBD resource {resource} has a split brain, with different changes on {node} "
-    "and {peer}. Choose the copy to keep with `hbctl drbd recover {group}`",
+    "and {peer}",
     "alarm-drbd-suspended": "{group}: DRBD resource {resource} has suspended I/O on {node}, so its services hang. "
     "{reason}",
     "alarm-drbd-promotion-waits": "{group}: DRBD resource {resource} cannot be promoted on {node} yet. {reason}",
@@ -147,7 +143,7 @@ MESSAGES: dict[str, str] = {
     "check`. Then restore the replication link to {peer}, or run `drbdadm disconnect` and `drbdadm connect` to call "
     "it again",
     "unverified-drbd": "The state of DRBD resource {resource} has not been read on {node} yet.",
-    "health-drbd": "DRBD resource {resource} on {node}: {state}. See `hbctl drbd status`.",
+    "health-drbd": "DRBD resource {resource} on {node}: {state}",
     "plan-replica-pauses": "DRBD suspends writes until {partner_node} is known to be off, then continues without a "
     "replica",
     "why-replica-loss-suspends": "DRBD suspends writes until {partner_node} returns, or is confirmed to be off with "

@@ -51,7 +51,7 @@ MESSAGES: dict[str, str] = {
     "claiming": "{group}: {node} is preparing to take over",
     "takeover-canceled": "{group}: takeover canceled before any resource was started",
     "takeover-vetoed": "{group}: no failover, because {peer} still answers for its virtual IP",
-    "taken-over": "{group}: failing over to {node} because {peer} is unreachable",
+    "taken-over": "{group}: taken over by {node} because {peer} was unreachable",
     "moving": "{group}: moving to {to} ({why})",
     "handed-over": "{group}: handed over to {to} ({why})",
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
@@ -74,25 +74,22 @@ MESSAGES: dict[str, str] = {
     "start-failed": "{group}: {resource} failed to start on {node}: {detail}",
     "notification-failed": "{group}: {resource} could not send its notification. The service is not affected: {detail}",
     "resource-failed": "{group}: {resource} failed on {node} (failure {count}): {detail}",
-    "status-unusable": "{group}: a failure of {resource} on {node} would not be noticed: {detail}. Fix its `status` "
-    "action, or declare `has_status: false` for it in hbcore.yaml",
+    "status-unusable": "{group}: a failure of {resource} on {node} would not be noticed: {detail}",
     "alarm-not-installed": "{group} cannot start on {node}, because the agent of {resource} reports that a program or "
-    "file is missing. Install it on {node}",
-    "status-not-stopped": "{group}: {resource} should be stopped on {node}, but its status does not say so: {detail}. "
-    "Stop it if it runs. Otherwise fix its status, or declare `has_status: false` or `per_node: true` in hbcore.yaml",
+    "file is missing",
+    "status-not-stopped": "{group}: {resource} should be stopped on {node}, but its status does not say so: {detail}",
     "probe-failed": "{group}: {resource} may be running in part on {node}, and will be stopped: {detail}",
     "stray-copy": "{group}: stopping {resources} on {node}, which the cluster did not start there",
     "restarting-in-order": "{group}: restarting {resources} on {node}, so that the resources start in order",
     "record-unwritable": "the running resources cannot be recorded ({error}), so scripts with `has_status: false` "
-    "cannot start. Make that directory writable",
+    "cannot start",
     "status-unconfirmed": "{group}: state of {resource} is uncertain, because its `status` action succeeds without "
     "output. Starting it again, which is harmless if it is running",
     "stop-failed": "{group}: {resource} failed to stop on {node}: {detail}",
     "stop-blocked": "{group}: blocked on all nodes because {resource} failed to stop. Stop {resource} manually on "
     "{node}, then run `hbctl group cleanup {group}`",
     "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the peer waits before taking over (stop "
-    "allowance). In a network partition it could run on both nodes. Configure fencing, or raise `stop_allowance` "
-    "under `timing` in hbcore.yaml",
+    "allowance). In a network partition it could run on both nodes",
     "failure-expired": "{group}: the failure on {node} has expired, so failback is allowed again",
     "restarting": "{group}: restarting {resource} and the services after it on {node}",
     "restarting-for-change": "{group}: restarting on {node} to apply a configuration change",
@@ -105,18 +102,16 @@ MESSAGES: dict[str, str] = {
     "status-unknown": "{group}: state of {resource} is unknown: {detail}",
     "address-gone": "{group}: {ip} was removed externally; adding it again",
     "vip-conflict": "{group}: IP address conflict: another host (MAC {mac}) also uses {ip}, so clients may reach the "
-    "wrong host. If it is a cluster node, check what runs there. Otherwise change its address or, on a router, disable "
-    "proxy ARP",
+    "wrong host",
     "vip-conflict-director": "{group}: another host (MAC {mac}) also answers for {ip}, so clients may bypass the load "
-    "balancer. If it is a real server, run `hbctl lb setup-real-server {address}` on it. Otherwise change its address",
+    "balancer",
     "peer-answers": "{group}: stopping on {node} to avoid an IP address conflict: {peer} released the group but still "
     "answers for {ip}",
     "persist-restored": "state is being saved to disk again",
     "persist-failed": "{node} cannot save its state to disk ({error}). Services keep running, but recent commands may "
     "be lost on restart: check the file system of /var/lib/hbcore",
     "leaving": "hbcored is shutting down on {node}: groups not in maintenance stop, and move where possible",
-    "group-blocked": "blocked on all nodes because a resource failed to stop on {node}. Stop the resource manually, "
-    "then run `hbctl group cleanup {group}`",
+    "group-blocked": "blocked on all nodes because a resource failed to stop on {node}",
     "blocked-by-dependent": "{group} keeps its storage on {node}, because its dependent {dependent} failed to stop. "
     "Stop that group's resources manually, then run `hbctl group cleanup {dependent}`",
     "stopping-because": "stopping: {reason}",
@@ -190,24 +185,20 @@ MESSAGES: dict[str, str] = {
     "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
     "why-standby-here": "{node} is in standby",
     "why-standby": "{node} is in standby",
-    "why-start-failed-here": "{failed_here}. The node is retried after a delay. To retry now: `hbctl group cleanup "
-    "{group}`",
-    "why-start-failed-peer": "{failed_there}. The node is retried after a delay. To retry now: `hbctl group cleanup "
-    "{group}`",
-    "failed-unknown-cause": "failed on {node}: run `hbctl events` there for the cause",
+    "why-start-failed-here": "{failed_here}. The node is retried after a delay",
+    "why-start-failed-peer": "{failed_there}. The node is retried after a delay",
+    "failed-unknown-cause": "failed on {node}",
     "why-start-failed": "failed to start on {node}",
     "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
-    "why-config-differs": "the nodes do not have the same configuration yet: see the alarms in `hbctl status`",
-    "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node: start sbd there",
-    "why-script-missing-here": "a required script is missing on {node}: see `hbctl config check`",
-    "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl config check`",
+    "why-config-differs": "the nodes do not have the same configuration yet",
+    "why-sbd-stopped": "sbd is not running on {node}, so fence_sbd could not reset that node",
+    "why-script-missing-here": "a required script is missing on {node}",
+    "why-secret-missing-here": "a required secret file is missing or unusable on {node}",
     "why-disk-locked": "{node} has no write access to the shared disk: see the alarms in `hbctl status`, or "
     "the warnings of `hbctl fence list`",
-    "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
-    "not, then run `hbctl group cleanup {group}` on {node}",
-    "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there. If "
-    "that node is down, run `hbctl node fence NODE`, or `hbctl fence confirm NODE` if you are sure that it is off",
+    "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster",
+    "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere",
     "why-resource-held": "waiting until {holder} has stopped its old resources on {node}",
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl node fence NODE` "
     "if that node is down",
@@ -228,13 +219,9 @@ MESSAGES: dict[str, str] = {
     "subnet",
     "why-address-device-down": "the interface for its virtual IP is down on {node}",
     "why-address-ipv6-off": "IPv6 is disabled on the interface for its virtual IP on {node}",
-    "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic: `hbctl config "
-    "check` shows which interface to use",
-    "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual: run `hbctl group "
-    "start {group}`",
-    "why-takeover-scheduled": (
-        "the node that ran it is unreachable. It fails over at {failover_time}, or now with `hbctl group start {group}`"
-    ),
+    "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic",
+    "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual",
+    "why-takeover-scheduled": "the node that ran it is unreachable. It fails over at {failover_time}",
     "why-takeover-after-delay": "fails over after the `failover` delay in hbcore.yaml, or now with `hbctl group start "
     "{group}`",
     "why-change-awaits-nodes": "its new resources wait until the change is applied and probed on {nodes}. A node "
@@ -254,7 +241,7 @@ MESSAGES: dict[str, str] = {
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
     "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
-    "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group cleanup {group}`",
+    "again after three failbacks in ten minutes",
     "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
     "now: `hbctl group cleanup {group}`",
     "why-isolated-handover": "ping target {ping_target} is reachable from {peer} but not from the active node",
@@ -275,10 +262,7 @@ MESSAGES: dict[str, str] = {
     "why-less-preferred-waits": "takeover is delayed by one more deadtime to give priority to the preferred node "
     "{preferred_node}",
     "why-claiming-now": "{node} is taking over",
-    "why-vip-answers": "no failover: {peer} sends no heartbeats, but MAC {holder} still answers for {ip}. Check the "
-    "network between the nodes. "
-    "If it is off and the network answers for it, run `hbctl fence confirm {peer} --ignore-arp`, and see "
-    "`arp_replies: untrusted` in hbcore.yaml",
+    "why-vip-answers": "no failover: {peer} sends no heartbeats, but MAC {holder} still answers for {ip}",
     "why-no-majority": "cannot run on {node}: no quorum",
     "why-vote-pending": "cannot run on {node} yet: hbcored has just started and must wait briefly before it can vote",
     "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, "
@@ -286,8 +270,7 @@ MESSAGES: dict[str, str] = {
     "why-isolated-here": "{node} cannot reach the group's ping node or gateway, but another node can",
     "why-no-carrier": "one of its interfaces has no carrier on {node}",
     "cause-no-carrier": "interface lost carrier",
-    "alarm-carrier": "{device} has no carrier on {node}, so {group} runs there only if no other node can run it. "
-    "Check the cable and the switch port",
+    "alarm-carrier": "{device} has no carrier on {node}, so {group} runs there only if no other node can run it",
     "check-failed": "{group}: health check {check} failed on {node}: {detail}",
     "check-passed": "{group}: health check {check} passes on {node}",
     "check-result-lost": "{group}: health check {check} no longer has a result on {node}",
@@ -302,21 +285,17 @@ MESSAGES: dict[str, str] = {
     "why-less-healthy": "its health checks pass on another node, but not on {node}",
     "why-no-healthy-node": "starts as soon as a node passes its health checks (all_fail: stop)",
     "why-failback-delayed": "fails back once {preferred_node} has been able to run it for {failback_delay}",
-    "alarm-check-active": "{group} runs on {node}, where a health check fails. Run `hbctl status` there for details",
+    "alarm-check-active": "{group} runs on {node}, where a health check fails",
     "alarm-check-standby": "A health check of {group} fails on {nodes}, so a failover there would not restore the "
-    "service. Run `hbctl status` there for details",
+    "service",
     "alarm-check-stopped": "{group} is stopped because a health check fails on {nodes} (all_fail: stop). It starts as "
     "soon as a node passes",
     "alarm-resource-check": "{group}: the health check of {resources} fails on {node}",
     "alarm-failure-ignored": "{group}: {resource} has failed on {node}, and `on_fail: ignore` prevents its recovery: "
     "{detail}",
-    "alarm-stray-copy": "{group}: a stray copy of {resources} was found on {node}. Find out what started it, check the "
-    "data, then run `hbctl group cleanup {group}`",
-    "alarm-start-slow": "{resource} has been starting on {node} for over a minute, and may take up to {seconds} s. "
-    "Its log shows whether it is recovering from a crash, and `hbctl group show {group}` whether a check fails. To "
-    "interrupt the start, run `hbctl group stop {group}`",
-    "alarm-group-overdue": "{group} has not been running on any node for longer than its operations may take. Run "
-    "`hbctl events` for the cause",
+    "alarm-stray-copy": "{group}: a stray copy of {resources} was found on {node}",
+    "alarm-start-slow": "{resource} has been starting on {node} for over a minute, and may take up to {seconds} s",
+    "alarm-group-overdue": "{group} has not been running on any node for longer than its operations may take",
     "target-unhealthy": "{group} would move to {node}, where its health checks do not pass",
     "plan-moves-to-healthy-node": "a health check fails on its current node",
     "check-failed-on-node": "{group} was not started on {node}, because a health check fails there",
@@ -331,8 +310,7 @@ MESSAGES: dict[str, str] = {
     "why-not-leader-peer": "{peer} is not the leader",
     "why-follows-leader": "follows the leader (check {checks}). Failover and data safety are up to the service that "
     "elects it, such as Patroni",
-    "alarm-no-leader": "{group} is stopped because there is no healthy leader among {nodes}. Inspect the service that "
-    "elects it, for example with `patronictl list`",
+    "alarm-no-leader": "{group} is stopped because there is no healthy leader among {nodes}",
     "alarm-several-leaders": "The leader check of {group} passes on several nodes: {nodes}. The service may have a "
     "split brain, or the check does not test for leadership",
     "plan-starts-on-leader": "on the node that its check reports as the leader",
@@ -342,36 +320,25 @@ MESSAGES: dict[str, str] = {
     "why-witness-here": "{node} is a witness: it votes but runs no groups",
     "why-no-quorum": "quorum lost",
     "cause-no-quorum": "quorum lost",
-    "alarm-lost-node-quorum": "{node} is unreachable (no heartbeat). Check its power and network. Votes: {votes}, "
-    "needed: {needed}",
+    "alarm-lost-node-quorum": "{node} is unreachable (no heartbeat). Votes: {votes}, needed: {needed}",
     "alarm-no-majority": "{node} has no quorum ({votes} of {expected} votes). No group can start on it, but an active "
-    "exclusive group may keep running. If the other nodes are down and cannot be restored, run `hbctl cluster "
-    "force-quorum` on a surviving node (not a witness)",
+    "exclusive group may keep running",
     # -- Forced quorum -------------------------------------------------------------------------------------------------
-    "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split "
-    "brain. Restore the offline nodes, or replace them with `hbctl node replace`",
+    "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split brain",
     "asked-maintenance-on": "maintenance requested for {about}",
     "asked-maintenance-off": "end of maintenance requested for {about}",
     "maintenance-began": "{group} is in maintenance and is no longer managed",
     "maintenance-adopted": "{group} was found running after maintenance and is adopted",
     "maintenance-ended": "maintenance of {group} has ended",
-    "maintenance-running": "{group} is in maintenance on {node}: no recovery and no failover until `hbctl maintenance"
-    " off`",
-    "maintenance-partly-running": "{group} is only partly running. It is in maintenance, and is not "
-    "recovered until `hbctl maintenance off`",
-    "maintenance-not-running": "{group} is not known to be running. It is in maintenance, and is not started "
-    "until `hbctl maintenance off`",
-    "maintenance-owner-lost": "{group} is in maintenance, and its node {node} is unreachable; no other node takes "
-    "over. Start hbcored on {node}. If the machine is off, run `hbctl fence confirm {node}` and `hbctl maintenance "
-    "off`",
-    "maintenance-pending": "maintenance of {group} is not in effect yet: waiting for {nodes} to store it. Do not "
-    "touch the service. Confirm a node that is off with `hbctl fence confirm NODE`",
+    "maintenance-running": "{group} is in maintenance on {node}: no recovery and no failover",
+    "maintenance-partly-running": "{group} is only partly running. It is in maintenance, and is not recovered",
+    "maintenance-not-running": "{group} is not known to be running. It is in maintenance, and is not started",
+    "maintenance-owner-lost": "{group} is in maintenance, and its node {node} is unreachable; no other node takes over",
+    "maintenance-pending": "maintenance of {group} is not in effect yet: waiting for {nodes} to store it",
     "maintenance-duplicate": "{group} stays in maintenance: its resources are running on {nodes}. It is adopted once "
     "they run on only one node",
-    "maintenance-unaccounted": "{group} stays in maintenance: it may be running on {nodes}, which cannot be reached. "
-    "Start hbcored there, or run `hbctl fence confirm NODE` if the machine is off",
-    "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet. If that lasts, check "
-    "the status action of its resources with `hbctl resource logs`",
+    "maintenance-unaccounted": "{group} stays in maintenance: it may be running on {nodes}, which cannot be reached",
+    "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet",
     "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk, and a "
     "failing health check is given time to recover",
     "maintenance-no-failover": "groups in maintenance are not recovered and do not fail over, even if their node dies",
@@ -419,20 +386,15 @@ MESSAGES: dict[str, str] = {
     "reset it. Try again once the group has stopped",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
-    "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off: `hbctl "
-    "fence confirm NODE`",
+    "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off",
     "why-peer-no-quorum": "{peer} has no quorum: forced quorum applies only to this node",
     "why-ping-target-lost": "no failover: {node} cannot reach ping target {ping_target}, so it may itself be isolated",
     "why-ping-target-unstable": "no failover yet: ping target {ping_target} must first respond for one full deadtime",
-    "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then run "
-    "`hbctl fence confirm {peer}`. If the network answers for it, add --ignore-arp, and see `arp_replies: untrusted` "
-    "in hbcore.yaml",
-    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list. "
-    "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
-    "why-started-alone": "not started: {node} has not heard {peer} since it started. Start hbcored on {peer}. If "
-    "{peer} is off, and the cluster was not changed while {node} was down: `hbctl fence confirm {peer}`",
-    "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period. "
-    "Restore the heartbeats or, if it is off: `hbctl fence confirm {peer}`",
+    "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds",
+    "why-left-blocked": "no failover: it failed to stop on {peer}, and may still be running there",
+    "why-node-list-differs": "not started: {peer} has not been heard, and another host has a different node list",
+    "why-started-alone": "not started: {node} has not heard {peer} since it started",
+    "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
     "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
@@ -464,56 +426,43 @@ MESSAGES: dict[str, str] = {
     "gap-suspended": "neither node can reach ping target {ping_target}, so in a network partition they cannot tell "
     "which one is isolated: check {ping_target}",
     # -- Alarms --------------------------------------------------------------------------------------------------------
-    "alarm-lost-node": "{node} is unreachable (no heartbeat). No redundancy until it is back. Check its "
-    "power and network, and run `systemctl status hbcored` on {node}",
-    "alarm-node-not-seen": "{node} has not been seen since startup. No redundancy until it joins. Run "
-    "`systemctl start hbcored` on it; if hbcored is already running, check the network between the nodes",
-    "alarm-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
-    "system firewall` prints the required rules)",
+    "alarm-lost-node": "{node} is unreachable (no heartbeat). No redundancy until it is back",
+    "alarm-left-blocked": "hbcored on {node} has exited after it failed to stop {group}: {reason}",
+    "error-in-log": "the error is in the log of {node}",
+    "alarm-node-not-seen": "{node} has not been seen since startup. No redundancy until it joins",
+    "alarm-one-way": "{node} sends heartbeats but does not receive them",
     "alarm-no-heartbeat": "no heartbeat from {node} on {link}: {reason}",
     "alarm-link": "heartbeat link {link} to {node} is down, leaving only {left}. If that fails too, neither node can "
-    "tell whether the other is down: check the cable, switch and firewall of {link}",
-    "alarm-group-state-unknown": "the state of {group} on {node} is unknown, which can block a failover. Run `hbctl "
-    "status` on {node}",
-    "alarm-no-failover-target": "{peer} cannot take over {group}: {failed_there}. Fix the cause, then run `hbctl "
-    "group cleanup {group}`",
-    "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
-    "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
-    "alarm-change-incomplete": "{group} stays stopped until a configuration change is complete. If that was "
-    "interrupted, repeat its command, or run `hbctl config apply` to continue with the files as they are",
-    "alarm-suspended": "{group} stays stopped until `hbctl cluster start --all`",
-    "alarm-hook-failed": "{group}: hook failed on {node} ({events}). `hbctl resource logs hooks --group {group}` "
-    "shows the cause. Fix it, then run `hbctl group cleanup {group}`",
-    "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
+    "tell whether the other is down",
+    "alarm-group-state-unknown": "the state of {group} on {node} is unknown, which can block a failover",
+    "alarm-no-failover-target": "{peer} cannot take over {group}: {failed_there}",
+    "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed",
+    "alarm-change-incomplete": "{group} stays stopped until a configuration change is complete",
+    "alarm-suspended": "{group} stays stopped until the cluster is started",
+    "alarm-hook-failed": "{group}: hook failed on {node} ({events})",
+    "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged",
     "config-settings-files": "ha.cf or hbcore.yaml",
-    "alarm-config": "settings of {node} differ ({differences}). Correct ha.cf, then run `hbctl system reload` on that "
-    "node",
-    "alarm-duplicate-node-name": "duplicate node name: another host (MAC {macs}) is also called {node}; rename one of "
-    "them",
-    "alarm-duplicate-node-ignored": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored: "
-    "rename it",
-    "alarm-join-refused": "{node} cannot join the cluster, because another host (MAC {macs}) already uses its name: "
-    "rename one of them, then restart hbcored",
+    "alarm-config": "settings of {node} differ ({differences})",
+    "alarm-duplicate-node-name": "duplicate node name: another host (MAC {macs}) is also called {node}",
+    "alarm-duplicate-node-ignored": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored",
+    "alarm-join-refused": "{node} cannot join the cluster, because another host (MAC {macs}) already uses its name",
     "alarm-interface-missing": "interface {device} does not exist on {node}; waiting for it ({uses})",
     "alarm-hostname-changed": "the hostname is now {hostname}, but ha.cf has {node}. hbcored keeps running but would "
-    "fail to restart: run `hostnamectl set-hostname {node}`",
+    "fail to restart",
     "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
-    "nodes it cannot vote for or take over an exclusive group. Check the file system of /var/lib/hbcore on {node}",
+    "nodes it cannot vote for or take over an exclusive group",
     "alarm-disk-full": "the file system of /var/lib/hbcore on {node} is full. The node's state has reserved space, but "
     "no history is recorded and configuration changes may fail",
-    "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
-    "there, then run `hbctl system reload`",
-    "alarm-data-disk-full": "{group}: {paths} is full. Do not mount the disk by hand. {repair}",
+    "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason})",
+    "alarm-data-disk-full": "{group}: {paths} is full",
     "free-space": "Free space on the node that runs {group}",
     "free-space-without-service": "Free space on the node that runs {group}. If it cannot start, first run `hbctl "
     "resource disable {resource} --group {group}` and `hbctl group cleanup {group}`, and enable the resource afterward",
-    "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "
-    "server and the network",
+    "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs",
     "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "
-    "over groups: check {ping_target} and the network",
+    "over groups",
     "alarm-ping-flapping": "ping node {ping_target} responds only intermittently, so {node} may be unable to take "
-    "over groups. If it rate-limits ICMP, exempt the nodes, or set a slower `profile` (vm or wan) in hbcore.yaml to "
-    "ping less often",
+    "over groups",
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
@@ -663,21 +612,17 @@ MESSAGES: dict[str, str] = {
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "
     "`hbctl fence confirm {node}`",
     "alarm-not-confirmed-off": "{node} has not been seen since startup and its fence device does not report it off "
-    "({error}), so groups that it may be running cannot start. Start hbcored there, or run `hbctl node fence {node}`",
+    "({error}), so groups that it may be running cannot start",
     "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}. It is retried "
-    "every minute; to retry now: `hbctl node fence {node}`. If you have verified that it is off: `hbctl fence confirm "
-    "{node}`",
+    "every minute",
     "watchdog-inactive": "the watchdog is not active ({error}), so the host will not be reset if hbcored hangs",
     "watchdog-active": "the watchdog is active",
-    "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups. If it "
-    "was interrupted, repeat the `hbctl node` command or run `hbctl node cancel`",
+    "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
     "alarm-disk-missing": "{device} is missing or unreachable on {node}, so {group} cannot start there",
-    "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}. Run "
-    "`hbctl group stop {group}`, release the disk on {node}, and check the file system before you start the group",
-    "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}. Release "
-    "the disk, or the node may be fenced",
+    "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}",
+    "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
     "disk-stale-mount": "{device} was mounted here while another node used it: {holder}. Unmount it, and check the "
     "file system",
@@ -689,8 +634,7 @@ MESSAGES: dict[str, str] = {
     "Retrying continuously",
     "disk-fenced": "{node} has lost its reservation key on {disk}, so another node may have fenced it. Rebooting now",
     "disk-key-unregistered": "its SCSI reservation key is not registered yet",
-    "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail. Correct "
-    "the file, or enter the password again with `hbctl group edit`",
+    "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail",
     "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. A failover that requires "
     "fencing it will need manual confirmation",
@@ -698,9 +642,7 @@ MESSAGES: dict[str, str] = {
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing": "waiting until its previous node is fenced",
-    "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}. "
-    "If it is off and the network answers for it, run `hbctl fence confirm NODE --ignore-arp`, and see "
-    "`arp_replies: untrusted` in hbcore.yaml",
+    "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
     "time to stop the group. If it is off: `hbctl fence confirm {peer}`",

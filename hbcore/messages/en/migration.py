@@ -49,10 +49,8 @@ PROGRESS = {
 }
 
 BACKENDS = {
-    "alarm-migration": "The migration to Pacemaker is incomplete, and groups may not fail over. If it was interrupted, "
-    "resume it with `hbctl cluster migrate pacemaker`, or add --rollback.",
-    "alarm-migration-committed": "The migration to Pacemaker is incomplete, and alerts may not be sent. If it was "
-    "interrupted, resume it with `hbctl cluster migrate pacemaker`.",
+    "alarm-migration": "The migration to Pacemaker is incomplete, and groups may not fail over",
+    "alarm-migration-committed": "The migration to Pacemaker is incomplete, and alerts may not be sent",
     "migration-in-progress": "A migration to Pacemaker is in progress. Complete it with `hbctl cluster migrate "
     "pacemaker` first, or add --rollback.",
     "hbcored-retired": "hbcored does not start, because {path} says that this node was handed to Pacemaker. If the "

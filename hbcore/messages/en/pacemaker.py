@@ -13,9 +13,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-why-no-dc": "The cluster has no designated controller (DC) because it is still starting or has lost quorum, "
     "so no actions are scheduled.",
     "pcmk-why-no-quorum": "This partition has no quorum, so it runs no resources.",
-    "pcmk-why-no-device": "Pacemaker starts no resources because fencing is enabled and no fence device is "
-    "configured. Configure one, or disable fencing (only for tests without shared data): crm_attribute --name "
-    "stonith-enabled --update false",
+    "pcmk-why-no-device": "Pacemaker starts no resources because fencing is enabled and no fence device is configured",
     "pcmk-why-stop-all": "All resources are stopped by the cluster option stop-all-resources.",
     "pcmk-why-maintenance": "The cluster is in maintenance mode and does not start, stop or recover resources.",
     "pcmk-why-stopped": "{name} was stopped by an operator. Start it: hbctl group start {name}",
@@ -67,20 +65,15 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-health": "Node health is red, so the cluster may keep resources off it.",
     "pcmk-link-down": "Corosync gets no response on this link. The cable, the switch or the node is down.",
     # Alarms
-    "pcmk-alarm-unclean": "{node} is unreachable. Its resources are blocked until it is fenced. If you are sure that "
-    "it is powered off: hbctl fence confirm {node}",
+    "pcmk-alarm-unclean": "{node} is unreachable. Its resources are blocked until it is fenced",
     "pcmk-alarm-unclean-alive": "{node} is running, but the state of its resources is unknown. Pacemaker is still "
-    "starting there, has failed, or could not stop a resource. Check on {node}: systemctl status pacemaker",
-    "pcmk-alarm-not-fenced": "{node} is unreachable and could not be fenced. Its resources are blocked. Details: "
-    "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence confirm {node}",
-    "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "
-    "complete and you are sure that it is powered off: hbctl fence confirm {node}",
-    "pcmk-alarm-fenced": "{node} is down and has been fenced. Check its power and network, then start Pacemaker on it.",
-    "pcmk-alarm-lost": "{node} is unreachable. Check its power and network, and run `systemctl status pacemaker "
-    "corosync` on it.",
-    "pcmk-alarm-link": "Corosync link {link} to {nodes} is down. Check its cable, switch and firewall.",
-    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}. Fix the cause, then run: hbctl resource "
-    "cleanup {resource}",
+    "starting there, has failed, or could not stop a resource",
+    "pcmk-alarm-not-fenced": "{node} is unreachable and could not be fenced. Its resources are blocked",
+    "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere",
+    "pcmk-alarm-fenced": "{node} is down and has been fenced",
+    "pcmk-alarm-lost": "{node} is unreachable",
+    "pcmk-alarm-link": "Corosync link {link} to {nodes} is down",
+    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}",
     # Protection gaps
     "pcmk-gap-disabled": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run "
     "the same resource.",
@@ -98,8 +91,7 @@ MESSAGES: dict[str, str] = {
     "there: systemctl enable --now hbtui-pacemaker. If that unit does not exist, first run: hbctl system install "
     "service --pacemaker",
     "pcmk-service-started": "hbtui-pacemaker {version} started",
-    "pcmk-not-responding": "Pacemaker or Corosync is not responding on {node}. Run `systemctl status pacemaker "
-    "corosync` there. Cause: {reason}",
+    "pcmk-not-responding": "Pacemaker or Corosync is not responding on {node}: {reason}",
     "pcmk-not-joined": "the node has not joined a cluster that has a designated controller (DC)",
     "pcmk-history-remote": "With Pacemaker, each node records the history of the whole cluster. For that of {node}, "
     "connect to it with --host.",
@@ -175,14 +167,11 @@ MESSAGES: dict[str, str] = {
     "pcmk-role-unpromoted": "unpromoted, promotion score {score}",
     "pcmk-monitor-disabled": "Its monitor is disabled, so a failure would go unnoticed.",
     "pcmk-monitor-missing": "It has no recurring monitor for its role, so a failure would go unnoticed.",
-    "pcmk-alarm-monitor-disabled": "The monitor of {resources} is disabled, so a failure would go unnoticed. Enable "
-    "it: hbctl maintenance off --group {group}",
-    "pcmk-alarm-instances": "{group} runs {running} of {wanted} instances. {reason} If that is intended, lower its "
-    "clone-max or replicas.",
+    "pcmk-alarm-monitor-disabled": "The monitor of {resources} is disabled, so a failure would go unnoticed",
+    "pcmk-alarm-instances": "{group} runs {running} of {wanted} instances. {reason}",
     "pcmk-alarm-no-primary": "{group} has no primary. {reason}",
     "pcmk-alarm-few-primaries": "{group} has {count} of {wanted} primaries. {reason}",
-    "pcmk-alarm-demoted": "{group} is not promoted because of target-role=Unpromoted. Allow it: hbctl group start "
-    "{group}",
+    "pcmk-alarm-demoted": "{group} is not promoted because of target-role=Unpromoted",
     "pcmk-instances": "{running} of {wanted} instances",
     "pcmk-instances-short": "{running} of {wanted}",
     "pcmk-promoted-on": "promoted on {nodes}",
@@ -232,7 +221,7 @@ MESSAGES: dict[str, str] = {
     # Redundancy, and changes that cannot take effect
     "pcmk-failover-blocked": "Group {group} cannot fail over: {reasons}.",
     "pcmk-alarm-monitor-missing": "No recurring monitor covers {resources} in its current role, so a failure would go "
-    "unnoticed. Add one with `hbctl resource edit`: --monitor-interval, or --promoted-monitor-interval for a primary.",
+    "unnoticed",
     "pcmk-refused-isolated": "The partition of {node} has no quorum or no designated controller (DC). A change made "
     "there would not reach the other nodes, and could overwrite their configuration when they rejoin. Use a node that "
     "has quorum.",

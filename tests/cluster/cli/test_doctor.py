@@ -132,10 +132,8 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
         "service-running": "stop apache2",
         "manager-running": "systemctl disable --now keepalived",
         "port-blocked": "hbctl system firewall",
+        "alarms": "hbctl status",
     }
-    reported = {key for key in findings if key[1].startswith(("alarm-", "why-"))}
-    assert reported, "hbcored's own alarms must be included"
-    findings = {key: finding for key, finding in findings.items() if key not in reported}
     assert {key for key in findings if not key[1].startswith("script-missing")} == {(host, name) for name in fixes}
     for name, fix in fixes.items():
         assert fix in findings[host, name]["fix"], findings
@@ -161,7 +159,7 @@ def test_peer_option_reports_remote_faults_over_ssh(broken: Cluster, tmp_path: P
         "uid-mismatch",
         "link-down",
     }
-    assert {name for node, name in findings if node == local} <= {"link-down", "alarm-one-way"}
+    assert {name for node, name in findings if node == local} <= {"link-down", "alarms"}
     (script,) = [finding for (node, name), finding in findings.items() if name.startswith("script-missing")]
     assert script["node"] == remote and f"{local} has it" in script["fix"]
     assert (
@@ -195,7 +193,5 @@ def test_duplicate_node_name_is_reported_on_both_hosts_with_the_other_mac(c: Clu
         mac = c.run(other, "cat", "/sys/class/net/eth0/address").out.strip()
         alarm = until(partial(duplicate_name_alarm, c, node), 20)
         assert mac in alarm
-        code, findings = doctor(c, node)
-        duplicates = [finding for (_, code), finding in findings.items() if code in DUPLICATE_NAME_ALARMS]
-        assert code == 1 and mac in duplicates[0]["text"] and "hostnamectl" in duplicates[0]["fix"]
+        assert "hostnamectl" in c.hbctl(node, "status").out
         assert DUPLICATE_NAME_ALARMS & set(event_codes(c, node))

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.system
 def test_replay_explains_and_reproduces_a_takeover(cluster: Cluster) -> None:
     cluster.power_off("node1")
     cluster.wait_served(by="node2")
-    until(lambda: "failing over to" in cluster.hbctl("node2", "replay").out)
+    until(lambda: "taken over by" in cluster.hbctl("node2", "replay").out)
     result = cluster.hbctl("node2", "replay", "--since", "10m")
     assert result.code == 0 and result.out.rstrip().endswith("replay matches"), result
     files = list((cluster.directory("node2", "state") / "recordings").iterdir())

@@ -25,5 +25,5 @@ def test_failover_is_shown_in_chinese(cluster: Cluster) -> None:
         output = result.out + result.err
         assert result.code != 2 and not output.isascii() and not ENGLISH.search(output), output
     # The results of operations pass through the engine with their codes, and must still be recorded.
-    until(lambda: "failing over to" in cluster.hbctl("node2", "replay").out)
+    until(lambda: "taken over by" in cluster.hbctl("node2", "replay").out)
     assert cluster.hbctl("node2", "replay").out.rstrip().endswith("replay matches")

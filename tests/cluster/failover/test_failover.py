@@ -92,7 +92,7 @@ def test_fourth_failback_in_ten_minutes_is_suppressed_with_a_reason(cluster: Clu
         cluster.wait_served(by="node2")
         cluster.power_on("node1")
         reason = until(lambda: placement_reasons(cluster, "node2").get("why-failback-damped"), 20)
-        assert "hbctl group cleanup" in reason
+        assert "hbctl group cleanup" in cluster.hbctl("node2", "status").out
         assert "why-failback-damped" in alarms(cluster, "node2")
         assert group_status(cluster, "node2")["failback"] == "manual"
         report = cluster.watch(5)

@@ -268,8 +268,9 @@ def test_foreign_real_server_that_answers_arp_is_reported_with_the_fix(both: tup
     code = "vip-conflict-director" if director else "vip-conflict"
     c.set_foreign_host(True)
     text = wait_event(c, "node1", code, after)["text"]
-    assert FOREIGN_MAC in text and (f"hbctl lb setup-real-server {ip}" in text) is director
+    assert FOREIGN_MAC in text
     assert FOREIGN_MAC in until(lambda: alarms(c, "node1").get(code))
+    assert (f"hbctl lb setup-real-server {ip}" in c.hbctl("node1", "status").out) is director
     c.set_foreign_host(False)
     until(lambda: code not in alarms(c, "node1"), 30)
 
@@ -281,7 +282,7 @@ def test_node_that_answers_arp_from_lo_is_reported_and_the_group_stays(both: tup
     real_server(c, "node2", ip, "--undo")
     after = last_event_id(c, "node1")
     sh(c, "node2", f"ip addr add {ip}/32 dev lo")
-    assert f"`hbctl lb setup-real-server {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
+    wait_event(c, "node1", "vip-conflict-director", after)
     assert f"`hbctl lb setup-real-server {ip}`" in c.hbctl("node2", "config", "check").out
     real_server(c, "node2", ip)
     assert f"`hbctl lb setup-real-server {ip}`" not in c.hbctl("node2", "config", "check").out

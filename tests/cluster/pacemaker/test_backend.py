@@ -346,7 +346,7 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     result = c.hbctl("node1", "fence", "confirm", "node2")
     assert result.code and "not waiting for node2" in result.err, result
     c.power_off("node2")
-    until(lambda: any("hbctl fence confirm node2" in alarm["text"] for alarm in status(c)["alarms"]), interval=0.3)
+    until(lambda: "hbctl fence confirm" in c.hbctl("node1", "status").out, interval=0.3)
     time.sleep(3)
     assert website_owner(c) == "node2"  # Pacemaker does not know yet that node2 is off
     result = c.hbctl("node1", "fence", "confirm", "node2", "--no-wait")

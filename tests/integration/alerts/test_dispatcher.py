@@ -561,12 +561,14 @@ async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hu
     )
     task = asyncio.create_task(alert_dispatcher.run())
     await async_until(lambda: [event.code for event in events] == ["alert-failed"])
+    assert len(alert_dispatcher.failures) == 1
     event = ClusterEvent(
         id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", subject="contact node1 - node2"
     )
     alert_dispatcher.record_event(event)
     state_file = tmp_path / "alerts.json"
     await async_until(lambda: not msgspec.json.decode(state_file.read_bytes(), type=AlertState).queue)
+    assert not alert_dispatcher.failures
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 
@@ -599,3 +601,23 @@ def test_acknowledged_alarm_is_notified_only_if_a_service_goes_down() -> None:
         )
         down = msgspec.structs.replace(status(BOTH_UP, failed, group="stopped"), acknowledged=[ack])
         assert [notification.notified_level for _, notification in collector.observe(down, 600)] == [DOWN]
+
+
+def test_failed_delivery_sends_no_alert() -> None:
+    assert not IncidentCollector().observe(status(BOTH_UP, alarm("alarm-alert-delivery", "x:1", "warning")), 200)
+
+
+def test_late_resolution_is_logged_with_its_cause(tmp_path: Path) -> None:
+    events = list[LogEvent]()
+    alert_dispatcher = AlertDispatcher(
+        (),
+        tmp_path / "alerts.json",
+        get_status=lambda: None,
+        get_generation=lambda: 1,
+        is_standby=lambda _: False,
+        log_event=events.append,
+        get_events=lambda _: [],
+    )
+    message = compose_alert(Notification("forgotten", 1.0, CAUSE, until=2.0, resolved=True), status(BOTH_UP))
+    alert_dispatcher._record_delivery(message, DeliveryRequest((), (message,)), ["x:1"], complete=True)
+    assert [event.args for event in events] == [(("cause", CAUSE.text),)]

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.requests.resource import DisableResource, EnableResource
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.base import ActorInfo
@@ -58,6 +59,18 @@ def test_clone_without_primary_is_critical_and_names_the_constraint(c: SteppedCl
     assert list_problems(c)["pcmk-no-primary"] == "critical"
     assert clone.is_down and "drbd-fence" in clone.reasons[0].text
     assert [reason.code for reason in app.reasons] == ["pcmk-why-needs-primary"]
+
+
+def test_standby_or_ban_that_keeps_a_group_down_is_lifted_first(c: SteppedCluster) -> None:
+    c.start(APP, "".join(f'<rsc_location id="not-{n}" rsc="app" node="{n}" score="-INFINITY"/>' for n in "ab"))
+    c.run("crm_standby --node a --update on")  # lifting this one would not help
+    c.run("crm_standby --node c --update on")
+    c.run("crm_resource --resource app --ban --node c")
+    c.transition()
+    for expected in (Action(verb="group-unpin", group="app"), Action(verb="online", node="c")):
+        assert list_incidents(c.read_status())[0].action.action == expected
+        c.execute(expected)
+    assert c.read_group("app").node == "c"
 
 
 def test_missing_instances_are_listed_with_their_reasons(c: SteppedCluster) -> None:

@@ -18,7 +18,7 @@ ends 40
    20.581  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
    20.583  *      node1 stopped serving non-exclusive0
    20.604  node1  non-exclusive0 stopped (the peer is taking over)
-   20.690  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   20.690  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    20.693  *      node2 is serving non-exclusive0
    20.714  node2  non-exclusive0 started
    22.206  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)

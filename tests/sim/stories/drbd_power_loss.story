@@ -18,7 +18,7 @@ ends 33
     9.902  node2  fencing node1: it is unreachable and may still be running a group
    10.703  node2  node1 was fenced, as confirmed by its fence device. Its groups can now fail over
    10.703  node2  drbd0: node2 is preparing to take over
-   10.903  node2  drbd0: failing over to node2 because node1 is unreachable
+   10.903  node2  drbd0: taken over by node2 because node1 was unreachable
    11.000  node2  drbd0: DRBD resource r0 continues without node1, which is off
    11.200  *      node2 is serving drbd0
    11.243  node2  drbd0 started

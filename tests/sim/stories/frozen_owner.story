@@ -14,7 +14,7 @@ ends 20
    10.200  *      node1 stopped serving non-exclusive0
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.600  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.600  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.603  *      node2 is serving non-exclusive0
    10.624  node2  non-exclusive0 started
    15.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)

@@ -14,7 +14,7 @@ ends 40
    10.100  *      eth0 on node1 silently drops all frames
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    26.901  node2  exclusive0: node2 is preparing to take over
-   27.101  node2  exclusive0: failing over to node2 because node1 is unreachable
+   27.101  node2  exclusive0: taken over by node2 because node1 was unreachable
    27.104  *      split brain: exclusive0 is active on both nodes (H1)
    27.104  *      node2 is serving exclusive0
    27.125  node2  exclusive0 started

@@ -15,7 +15,7 @@ ends 25
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
    10.401  node1  node2 is unreachable (no heartbeat within deadtime)
-   10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.503  *      split brain: non-exclusive0 is active on both nodes (H2)
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started

@@ -12,7 +12,7 @@ ends 30
    10.000  *      node1 stopped serving non-exclusive0
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started
    16.000  *      fault cleared: node1 loses power

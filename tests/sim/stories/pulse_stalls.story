@@ -16,7 +16,7 @@ ends 32
    10.200  *      node1 stopped serving non-exclusive0
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.600  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.600  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.603  *      node2 is serving non-exclusive0
    10.624  node2  non-exclusive0 started
    11.246  node1  non-exclusive0: stopping on node1 to avoid an IP address conflict: node2 released the group but still answers for 192.168.100.100

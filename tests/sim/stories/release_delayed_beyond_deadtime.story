@@ -25,7 +25,7 @@ ends 60
     8.797  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
    16.000  *      fault cleared: only node1 cannot reach the ping node
    16.500  node1  non-exclusive0: node1 is preparing to take over
-   16.700  node1  non-exclusive0: failing over to node1 because node2 is unreachable
+   16.700  node1  non-exclusive0: taken over by node1 because node2 was unreachable
    16.703  *      node1 is serving non-exclusive0
    16.724  node1  non-exclusive0 started
    31.000  *      fault cleared: eth0 on node2 cannot send

@@ -21,7 +21,7 @@ ends 60
    14.350  node1  hbcored stalled for 250 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    14.874  node1  non-exclusive0 stopped (lease expired)
    15.195  node2  non-exclusive0: node2 is preparing to take over
-   15.395  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   15.395  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    15.398  *      node2 is serving non-exclusive0
    15.419  node2  non-exclusive0 started
    20.000  *      eth0 on node2 silently drops all frames
@@ -31,7 +31,7 @@ ends 60
    20.720  node1  non-exclusive0: node1 is preparing to take over
    20.741  node2  node1 is unreachable (no heartbeat within deadtime)
    20.746  node2  non-exclusive0 stopped (lease expired)
-   20.911  node1  non-exclusive0: failing over to node1 because node2 is unreachable
+   20.911  node1  non-exclusive0: taken over by node1 because node2 was unreachable
    20.914  *      node1 is serving non-exclusive0
    20.935  node1  non-exclusive0 started
    21.000  *      fault cleared: eth0 on node2 silently drops all frames

@@ -24,7 +24,7 @@ ends 45
    17.500  node1  non-exclusive0: node1 is preparing to take over
    17.519  node2  non-exclusive0: node2 is preparing to take over
    17.560  node2  non-exclusive0: takeover canceled before any resource was started
-   17.700  node1  non-exclusive0: failing over to node1 because node2 is unreachable
+   17.700  node1  non-exclusive0: taken over by node1 because node2 was unreachable
    17.703  *      node1 is serving non-exclusive0
    17.724  node1  non-exclusive0 started
    17.814  node2  non-exclusive0: no failover, because node1 still answers for its virtual IP

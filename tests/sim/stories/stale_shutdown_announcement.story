@@ -18,7 +18,7 @@ ends 70
    10.400  node2  non-exclusive0: node2 is preparing to take over
    10.413  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
    10.434  node1  non-exclusive0 stopped (the peer is taking over)
-   10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started
    12.126  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
@@ -31,7 +31,7 @@ ends 70
    26.000  *      fault cleared: hbcored on node2 is shut down
    38.000  node2  node1 has not been seen since startup
    38.545  node2  non-exclusive0: node2 is preparing to take over
-   38.745  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   38.745  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    38.748  *      node2 is serving non-exclusive0
    38.769  node2  non-exclusive0 started
    58.000  *      fault cleared: eth0 on node1 cannot send

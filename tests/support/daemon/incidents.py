@@ -57,6 +57,6 @@ def check_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) 
         assert ALARMS[problem.code].is_restatement or problem.text in explained, problem
     for incident in incidents:
         assert display_width(incident.title.text) <= MAX_TITLE_CELLS, incident.title
-        for message in (incident.title, incident.impact, incident.action.text):
+        for message in (incident.title, incident.impact, incident.action.text, *incident.further_steps):
             assert message.text_ref and not re.search(r"{\w+}", message.text), message
     return incidents

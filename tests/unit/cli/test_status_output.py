@@ -128,7 +128,7 @@ def test_status_output_includes_optional_fields() -> None:
         "pending commands: 2",
         "192.168.100.254  up  0.2 ms",
         "(75 s)",
-        "- the VIP answers elsewhere",
+        "the VIP answers elsewhere",
         "vip  pin  node1  by root  until 2026-11-23 00:00:00  why",
         "keepalive  100 ms  (heartbeat's default: 1 s)",
         "60 min",

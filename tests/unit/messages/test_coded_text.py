@@ -67,7 +67,8 @@ def test_only_messages_are_translated() -> None:
 
 def test_free_text_is_not_translated_even_if_it_matches_a_message() -> None:
     assert (
-        format_message("link-is-down") in receive(make_message("alert-also", text=format_message("link-is-down"))).text
+        format_message("link-is-down")
+        in receive(make_message("alert-detail", text=format_message("link-is-down"))).text
     )
 
 
@@ -110,7 +111,7 @@ def test_alert_is_translated_by_the_process_that_sends_it() -> None:
     with i18n.use_language(ZH):
         title, body = delivery.merge_messages([msgspec.json.decode(stored, type=AlertMessage)], 0, 0.0)
     assert title == "b 失联"
-    assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"systemctl", "status", "hbcored", "hbctl"}, body
+    assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"status", "hbctl"}, body
 
 
 def test_argument_that_code_reads_is_kept_although_the_template_omits_it() -> None:

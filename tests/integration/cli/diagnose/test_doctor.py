@@ -9,7 +9,7 @@ import string
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import msgspec
 import pytest
@@ -17,12 +17,10 @@ import pytest
 from hbcore.admin.doctor import collect
 from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.node_facts import (
-    AlarmFact,
     BlockedPort,
     ClusterManagerFact,
     ConfigFileDigest,
     ConfigProblemFact,
-    DownGroup,
     HeldGroupFact,
     LinkFact,
     MissingMountPoint,
@@ -199,10 +197,6 @@ def service(*, enabled: bool = False, runs: bool = False) -> ServiceFact:
     return ServiceFact("web", "apache2", "apache2.service", enabled, runs)
 
 
-def alarm(name: str, severity: Literal["warning", "critical"] = "critical") -> AlarmFact:
-    return AlarmFact(f"alarm-{name}", severity, "a sentence")
-
-
 def with_changes(facts: NodeFacts, **changed: Any) -> NodeFacts:
     return msgspec.structs.replace(facts, **changed)
 
@@ -223,11 +217,8 @@ def test_two_healthy_nodes_have_no_findings() -> None:
     ("changed", "code", "fix"),
     [
         ({"audited": True}, "audit-flood", "-a never,exclude -F msgtype=NETFILTER_CFG"),
-        ({"alarms": [alarm("restart-would-fail")]}, "alarm-restart-would-fail", "then: hbctl system reload"),
-        ({"alarms": [alarm("join-refused")]}, "alarm-join-refused", "hostnamectl set-hostname NAME on one of them"),
         ({"daemon_running": False}, "daemon-stopped", "systemctl enable --now hbcored"),
         ({"enabled_at_boot": False}, "daemon-not-enabled", "systemctl enable hbcored"),
-        ({"down_groups": [DownGroup("web", "httpd did not start")]}, "group-down", "hbctl status"),
         ({"unknown_owners": [UnknownFileOwner("web", "/srv/www", 4242)]}, "unknown-owner", "chown -R USER /srv/www"),
         ({"uname": "other"}, "node-name-override", "hostnamectl set-hostname node2"),
         ({"resolved_addresses": ["127.0.1.1"]}, "loopback", "10.0.0.2 node2"),
@@ -285,12 +276,9 @@ def test_keepalived_master_gets_the_order_of_a_live_migration(
     assert [finding.fix for finding in diagnose_node(facts) if "keepalived" in finding.code] == fixes
 
 
-def test_daemon_alarms_become_findings() -> None:
-    facts = with_changes(HEALTHY, alarms=[alarm("lost-node"), alarm("link", "warning")])
-    assert [(finding.code, finding.severity, finding.text) for finding in diagnose_node(facts)] == [
-        ("alarm-lost-node", Severity.ERROR, "a sentence"),
-        ("alarm-link", Severity.WARNING, "a sentence"),
-    ]
+def test_daemon_alarms_become_one_finding() -> None:
+    facts = with_changes(HEALTHY, alarms=["alarm-lost-node", "alarm-link"])
+    assert [finding.code for finding in diagnose_node(facts)] == ["dr-alarms"]
 
 
 def test_stopped_daemon_is_only_a_note_before_the_first_start() -> None:
@@ -305,7 +293,7 @@ def test_differing_config_files_are_reported() -> None:
     remote = with_changes(PEER, files=[ConfigFileDigest("authkeys", "12ac"), ConfigFileDigest("ha.cf", "2" * 16)])
     assert codes(diagnose_pair(local, remote, 0, 0)) == ["config-differs", "keys-differ"]
     assert codes(diagnose_pair(local, with_changes(remote, files=local.files), 0, 0)) == []
-    assert codes(diagnose_pair(with_changes(local, alarms=[alarm("config")]), remote, 0, 0)) == [], (
+    assert codes(diagnose_pair(with_changes(local, alarms=["alarm-config"]), remote, 0, 0)) == [], (
         "hbcored's own alarm already covers this"
     )
 
@@ -372,7 +360,7 @@ def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
     paths = [*ROOT.glob("hbcore/admin/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
-    paths += [ROOT / "hbcore/cli/diagnose/doctor.py", ROOT / "hbcore/api/analysis/alarms.py"]
+    paths += [ROOT / "hbcore/cli/diagnose/doctor.py"]
     source = "".join(path.read_text() for path in paths)
     known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
@@ -385,7 +373,7 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
         services=[service(enabled=True)],
         managers=[ClusterManagerFact("cman", True)],
         occupied_ports=[OccupiedPort(1, "")],
-        down_groups=[DownGroup("a", "b")],
+        alarms=["alarm-link"],
         unknown_owners=[UnknownFileOwner("a", "b", 1)],
         enabled_at_boot=False,
         blocked_ports=[BlockedPort("a", 1, "b")],

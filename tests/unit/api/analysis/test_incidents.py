@@ -22,9 +22,9 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
-from hbcore.messages.coded_text import coded, get_argument
+from hbcore.messages.coded_text import coded, find_remedy, get_argument
 from hbcore.messages.text_width import display_width
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import LogEvent
 from hbcore.pacemaker.events import _describe_fencing
 from hbcore.pacemaker.history import parse_fence_history
@@ -41,13 +41,13 @@ GROUP, SERVICE = "mysqld0", "mysqld"
 
 
 class Cluster(MajorityChecker):
-    """Three nodes with fencing, whose exclusive group runs on node1. It collects their events."""
+    """By default, three nodes with fencing, whose exclusive group runs on node1. It collects their events."""
 
-    def __init__(self) -> None:
+    def __init__(self, config: ClusterConfig | None = None) -> None:
         super().__init__()
         self._logged: list[tuple[int, str, LogEvent]] = []
-        config = with_ping_node(with_fence_devices(build_cluster(3, exclusive_groups=1)))
-        self.sim = SimWorld(config, self, seed=1, ppm=(0.0,) * 3, offset_ns=(0,) * 3)
+        config = config or with_ping_node(with_fence_devices(build_cluster(3, exclusive_groups=1)))
+        self.sim = SimWorld(config, self, seed=1, ppm=(0.0,) * len(config.nodes), offset_ns=(0,) * len(config.nodes))
         for machine in self.sim.machines:
             machine.boot()
             machine.can_boot = False  # after fencing
@@ -394,3 +394,76 @@ def test_titles_fit_with_long_names(language: str) -> None:
             args = dict.fromkeys(re.findall(r"{(\w+)}", CATALOG[code]), "x" * NAME_LIMITS[-1] + " +2")
             args["alarm"] = max((format_message(c) for c in CATALOG if c.startswith("peer-alarm-")), key=display_width)
             assert display_width(format_message(code, **args)) <= MAX_TITLE_CELLS, code
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
+    cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
+    owner, *others = cluster.sim.machines
+    for machine in others:
+        machine.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
+    assert owner.run_command("standby", "node1") == ""
+    cluster.sim.run(5)
+    for step in range(30):  # this includes a retry
+        cluster.sim.run(0.4)
+        incident = cluster.list_incidents(step % nodes)[0]
+        assert incident.action.action == Action(verb="online", node="node1")
+        assert len(incident.further_steps) == 1 and len(incident.key_details) <= nodes
+    assert owner.run_command("online", "node1") == ""
+    cluster.sim.run(4)
+    assert [(item.state, item.action.action) for item in cluster.list_incidents(0)] == [("warning", CLEANUP)]
+
+
+def test_standby_is_lifted_first_after_the_owner_is_lost() -> None:
+    cluster = Cluster(with_ping_node(with_fence_devices(build_cluster(2, exclusive_groups=1))))
+    assert cluster.sim.machines[1].run_command("standby", "node2") == ""
+    cluster.sim.run(1)
+    cluster.sim.machines[0].power_off()
+    cluster.sim.run(8)
+    assert cluster.list_incidents(1)[0].action.action == Action(verb="online", node="node2")
+
+
+def test_standby_is_not_lifted_during_its_own_move() -> None:
+    cluster = Cluster()
+    assert cluster.sim.machines[0].run_command("standby", "node1") == ""
+    for _ in range(40):
+        cluster.sim.run(0.03)
+        for status in filter(None, map(status_of, cluster.sim.machines)):
+            assert not any(group.withheld_nodes for group in status.groups)
+
+
+def test_pin_does_not_keep_a_group_down() -> None:
+    cluster = Cluster()
+    cluster.sim.machines[1].agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
+    assert cluster.sim.machines[0].run_command("group-move", "node2", GROUP) == ""
+    cluster.sim.run(5)
+    assert [item.state for item in cluster.list_incidents(0)] == ["warning"]
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_peer_that_left_after_a_failed_stop_is_no_network_fault(nodes: int) -> None:
+    cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
+    cluster.sim.machines[0].agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"stop"}))
+    cluster.sim.machines[0].request_shutdown()
+    cluster.sim.run(25)
+    (incident,) = cluster.list_incidents(1)
+    assert (incident.kind, incident.state, incident.nodes) == ("left-blocked", "critical", ["node1"])
+
+
+def test_every_remedy_of_an_incident_reaches_its_alert() -> None:
+    codes = "alarm-config-lost", "alarm-config-edited"
+    alarms = [make_alarm(code, coded(code, node="node1", version=1, newest=2), 1.0, "node1") for code in codes]
+    status = replace(healthy_status(), alarms=alarms)
+    ((_, notification),) = IncidentCollector().observe(status, 120)
+    body = " ".join(compose_alert(notification, status).lines)
+    assert [body.count(find_remedy(alarm.coded)) for alarm in alarms] == [1, 1]
+
+
+def test_title_names_a_lost_group_as_well_as_its_stopped_dependent() -> None:
+    status = healthy_status()
+    lost = replace(status.groups[0], name="db", title="", state="unknown", node="node2", prefer=["node2"])
+    dependent = replace(lost, name="app", state="stopped", node=None)
+    nodes = [status.nodes[0], NodeStatus(name="node2", state="offline", contact="lost")]
+    alarm = make_alarm("alarm-lost-node", coded("alarm-lost-node", node="node2"), 1.0, "node2")
+    incident = check_incidents(replace(status, nodes=nodes, groups=[dependent, lost], alarms=[alarm]))[0]
+    assert "db, app" in incident.title.text

@@ -1,0 +1,145 @@
+"""What to do about an alarm. The alarm's own text states only the facts.
+
+"remedy-CODE" belongs to the message CODE, and may use its arguments; see `hbcore.messages.coded_text.find_remedy`. An
+alarm needs none if the step of its incident says it all.
+"""
+
+MESSAGES: dict[str, str] = {
+    "with-remedy": "{text}. {remedy}",
+    # Contact between nodes
+    "remedy-alarm-no-majority": "If the other nodes are down and cannot be restored, run `hbctl cluster force-quorum` "
+    "on a surviving node (not a witness)",
+    "remedy-alarm-fence-failed": "To retry now, run `hbctl node fence {node}`. Use `hbctl fence confirm` only if you "
+    "have verified that it is off",
+    "remedy-alarm-not-confirmed-off": "Start hbcored on {node}, or run `hbctl node fence {node}`",
+    "remedy-alarm-left-blocked": "To continue without {node}, power it off, then run `hbctl fence confirm {node}`",
+    "remedy-why-vip-answers": "If {peer} is off and the network answers for it, run `hbctl fence confirm {peer} "
+    "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
+    "remedy-why-host-answers": "To fail over, power {peer} off, then run `hbctl fence confirm {peer}`. If the network "
+    "answers for it, add --ignore-arp, and see `arp_replies: untrusted` in hbcore.yaml",
+    "remedy-why-still-answers": "If the node is off and the network answers for it, run `hbctl fence confirm NODE "
+    "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
+    "remedy-why-started-alone": "Start hbcored on {peer} if you can. Use `hbctl fence confirm` only if {peer} is off, "
+    "and the cluster was not changed while {node} was down",
+    "remedy-why-node-list-differs": "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
+    "remedy-why-timing-unconfirmed": "Restore the heartbeats or, if {peer} is off: `hbctl fence confirm {peer}`",
+    "remedy-why-takeover-delayed": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-takeover-scheduled": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
+    "remedy-maintenance-owner-lost": "Start hbcored on {node}. If the machine is off, a failover needs `hbctl fence "
+    "confirm` and `hbctl maintenance off`",
+    "remedy-pcmk-alarm-unclean": "If you are sure that {node} is powered off: `hbctl fence confirm {node}`",
+    "remedy-pcmk-alarm-unclean-alive": "Run `systemctl status pacemaker` on {node}",
+    "remedy-pcmk-alarm-not-fenced": "Find the cause with `stonith_admin --history {node}`. Use `hbctl fence confirm` "
+    "only if you have verified that it is off",
+    "remedy-pcmk-alarm-fencing": "If fencing does not complete and you are sure that {node} is powered off: `hbctl "
+    "fence confirm {node}`",
+    # Nodes
+    "remedy-alarm-unmanaged": "Start hbcored on {node}",
+    "remedy-pcmk-not-responding": "Run `systemctl status pacemaker corosync` on {node}",
+    "remedy-alarm-forced-quorum": "Restore the offline nodes, or replace them with `hbctl node replace`",
+    "remedy-record-unwritable": "Make the directory for the records writable ({error})",
+    "remedy-state-damaged": "Check the standbys and the moved and stopped groups, and repeat the commands that were "
+    "lost",
+    "remedy-alarm-watchdog": "Make {device} available to hbcored on {node}",
+    "remedy-alarm-restart-would-fail": "Reinstall hbtui on {node}, then run `hbctl system reload`",
+    "remedy-alarm-hostname-changed": "Run `hostnamectl set-hostname {node}`",
+    "remedy-alarm-ha-cf-invalid": "Correct ha.cf on {node}",
+    "remedy-alarm-unit-enabled": "Run `systemctl disable {unit}` on {node}",
+    "remedy-alarm-unit-ungated": "Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, "
+    "and run `systemctl daemon-reload`",
+    "remedy-alarm-unit-unusable": "See `systemctl status {unit}` on {node}",
+    "remedy-alarm-alert-delivery": "Repair or remove the recipient. Delivery is retried at least every five minutes",
+    # Links and ping nodes
+    "remedy-alarm-carrier": "Check the cable and the switch port of {device} on {node}",
+    "remedy-alarm-interface-missing": "Create {device} on {node}, or correct its name in the configuration",
+    "remedy-alarm-ping-flapping": "If {ping_target} rate-limits ICMP, exempt the nodes, or set a slower `profile` (vm "
+    "or wan) in hbcore.yaml to ping less often",
+    # Configuration
+    "remedy-alarm-config-diverged": "Run `hbctl config apply --force` on the node with the correct configuration",
+    "remedy-alarm-config-lost": "Start a server that has version {newest}, or continue without its changes on another "
+    "server: `hbctl config apply --local --force`",
+    "remedy-alarm-config-unloaded": "Find the cause in `hbctl events`",
+    "remedy-alarm-config-invalid": "Correct the edited files on {node}, or run `hbctl config discard` there",
+    "remedy-why-edited-here": "Run `hbctl config apply` on {node} (with --local if the node is alone), or `hbctl "
+    "config discard`",
+    "remedy-alarm-config-edited": "Run `hbctl config apply` or `hbctl config discard` on {node}",
+    "remedy-alarm-config-outdated": "If that lasts, compare `hbctl config history` on the nodes before you replace "
+    "the files of {node} with `hbctl config copy`",
+    "remedy-alarm-config": "Correct ha.cf, then run `hbctl system reload` on the node that you changed",
+    "remedy-alarm-membership-change": "If it was interrupted, repeat the `hbctl node` command or run `hbctl node "
+    "cancel`",
+    "remedy-alarm-secret-differs": "Correct {paths}, or enter the password again with `hbctl group edit`",
+    "remedy-alarm-migration": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`, or add "
+    "--rollback",
+    "remedy-alarm-migration-committed": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`",
+    "remedy-pcmk-why-no-device": "Configure a fence device, or disable fencing (only for tests without shared data): "
+    "`crm_attribute --name stonith-enabled --update false`",
+    # Groups
+    "remedy-alarm-disk-in-use": "Run `hbctl group stop {group}`, release the disk on {node}, and check the file "
+    "system before you start the group",
+    "remedy-alarm-disk-not-released": "Release the disk, or the node may be fenced",
+    "remedy-group-blocked": "Stop the resource by hand on {node}, then run `hbctl group cleanup {group}`",
+    "remedy-vip-conflict": "If MAC {mac} is a cluster node, check what runs there. Otherwise change its address or, "
+    "on a router, disable proxy ARP",
+    "remedy-vip-conflict-director": "If MAC {mac} is a real server, run `hbctl lb setup-real-server {address}` on it. "
+    "Otherwise change its address",
+    "remedy-why-vip-foreign": "Find the host with MAC {mac}, and remove {ip} from it",
+    "remedy-alarm-share": "Check the server of {share} and the network",
+    "remedy-alarm-data-disk-full": "Do not mount the disk by hand. {repair}",
+    "remedy-why-address-on-port": "`hbctl config check` shows which interface to use",
+    "remedy-why-sbd-stopped": "Start sbd on {node}",
+    "remedy-alarm-not-installed": "Install the software of {resource} on {node}",
+    "remedy-why-script-missing-here": "Install the script on {node}; `hbctl config check` there names it",
+    "remedy-why-secret-missing-here": "Restore the secret file on {node}; `hbctl config check` there names it",
+    "remedy-why-start-failed-here": "To retry now: `hbctl group cleanup {group}`",
+    "remedy-why-start-failed-peer": "To retry now: `hbctl group cleanup {group}`",
+    "remedy-alarm-no-failover-target": "Fix the cause, then run `hbctl group cleanup {group}`",
+    "remedy-alarm-failed-earlier": "Fix the cause, then run `hbctl group cleanup {group}`",
+    "remedy-pcmk-alarm-failed": "Fix the cause, then run `hbctl resource cleanup {resource}`",
+    "remedy-alarm-no-leader": "Inspect the service that elects the leader, for example with `patronictl list`",
+    "remedy-pcmk-alarm-demoted": "To allow the promotion: `hbctl group start {group}`",
+    "remedy-pcmk-alarm-instances": "If that is intended, lower its clone-max or replicas",
+    "remedy-alarm-stray-copy": "Find out what started it, check the data, then run `hbctl group cleanup {group}`",
+    "remedy-why-unlisted": "Verify that {group} does not run on {previous_owner}, then run `hbctl group cleanup "
+    "{group}` on {node}",
+    "remedy-why-unprobed": "Run `hbctl status` on {unprobed}. If that node is down, run `hbctl node fence NODE`, or "
+    "`hbctl fence confirm NODE` if you are sure that it is off",
+    "remedy-alarm-group-state-unknown": "Run `hbctl status` on {node}",
+    "remedy-status-not-stopped": "Stop {resource} on {node} if it runs. Otherwise fix its status, or declare "
+    "`has_status: false` or `per_node: true` in hbcore.yaml",
+    "remedy-why-failback-damped": "When {preferred_node} is stable, run `hbctl group cleanup {group}`",
+    "remedy-stop-slow": "Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
+    "remedy-status-unusable": "Fix the `status` action of {resource}, or declare `has_status: false` for it in "
+    "hbcore.yaml",
+    "remedy-pcmk-alarm-monitor-disabled": "Enable the monitor with `hbctl maintenance off --group {group}`",
+    "remedy-pcmk-alarm-monitor-missing": "Add a monitor with `hbctl resource edit`: --monitor-interval, or "
+    "--promoted-monitor-interval for a primary",
+    "remedy-alarm-hook-failed": "`hbctl resource logs hooks --group {group}` shows the cause. Fix it, then run `hbctl "
+    "group cleanup {group}`",
+    "remedy-alarm-change-incomplete": "If that was interrupted, repeat its command, or run `hbctl config apply` to "
+    "continue with the files as they are",
+    "remedy-alarm-suspended": "Start the cluster with `hbctl cluster start --all`",
+    "remedy-health-resource-disabled": "To start it again: `hbctl resource enable {resource} --group {group}`",
+    "remedy-alarm-start-slow": "Its log shows whether it is recovering from a crash, and `hbctl group show {group}` "
+    "whether a check fails. To interrupt the start, run `hbctl group stop {group}`",
+    # Maintenance
+    "remedy-maintenance-unaccounted": "Start hbcored on {nodes}, or run `hbctl fence confirm NODE` if the machine is "
+    "off",
+    "remedy-maintenance-probing": "If that lasts, check the status action of its resources with `hbctl resource logs`",
+    "remedy-maintenance-pending": "Do not touch the service. Confirm a node that is off with `hbctl fence confirm "
+    "NODE`",
+    # DRBD
+    "remedy-alarm-drbd-split-brain": "Choose the copy to keep with `hbctl drbd recover {group}`",
+    "remedy-alarm-drbd-no-data": "Check the disk and the replication link",
+    "remedy-alarm-drbd-disconnected": "Check the replication link, and DRBD on {peer}",
+    "remedy-alarm-drbd-standalone": "Find the cause in the kernel log of {node}, then run `drbdadm connect` for "
+    "{resource} there",
+    "remedy-alarm-drbd-down": "Run `drbdadm up` for {resource} on {node}, and check drbd.service",
+    "remedy-alarm-drbd-diskless": "Find the cause in the kernel log of {node}, then run `drbdadm attach` for "
+    "{resource} there",
+    "remedy-alarm-drbd-resync": "Wait for the resync to finish",
+    "remedy-alarm-drbd-not-in-sync": "Find the cause in the kernel log of {node}",
+    "remedy-alarm-drbd-blocks-differ": "Find out why blocks differ, then resync them with `drbdadm disconnect` and "
+    "`drbdadm connect`",
+}
