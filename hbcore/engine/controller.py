@@ -627,19 +627,18 @@ def _release(state: EngineState, group: Group, now_ns: int) -> None:
 def queue_hooks(state: EngineState, group: Group) -> None:
     """Queue the hooks for the group's current state on this node, unless that has been done."""
     if group.configured.hooks and not state.is_witness:
-        group.hooks.follow(
-            group.lifecycle, group.configured.hooks, fault=_has_fault(group), leaving=state.membership.leaving
-        )
+        # With `all_fail: keep`, a failed check only ranks the node last, like a weighted one in keepalived.
+        fault = _has_fault(group, counts_checks=group.definition.all_fail is AllFail.STOP)
+        group.hooks.follow(group.lifecycle, group.configured.hooks, fault=fault, leaving=state.membership.leaving)
 
 
-def _has_fault(group: Group) -> bool | None:
+def _has_fault(group: Group, *, counts_checks: bool = True) -> bool | None:
     """True if a fault of this node keeps it from running the group, or None if a first result is still missing.
 
     These are the causes of the local blockers. The blockers themselves also depend on whether a peer could do better.
-    With `all_fail: keep`, a failed check only ranks the node last. It is no fault, like a weighted one in keepalived.
     """
     problem = group.environment.problem
-    checks = group.checks.health if group.definition.all_fail is AllFail.STOP else None
+    checks = group.checks.health if counts_checks else None
     has_problem = problem and problem != Blocker.HOST_NOT_INSPECTED
     if has_problem or group.lifecycle.failed or group.carrier_lost_ns or checks is CheckHealth.FAILING:
         return True
