@@ -56,7 +56,10 @@ def _copy_to(
 ) -> None:
     """Preview the copy on one host and apply it, recording the outcome in `report`. Raises ControlError on failure."""
     with invocation.open_channel(host) as channel:
-        node = channel.query(SurveyHost()).node
+        survey = channel.query(SurveyHost())
+        node = survey.node
+        if survey.is_pacemaker:  # the source uses hbcored, so Pacemaker may only have been installed there by accident
+            raise ControlError("setup-pacemaker", node=node)
         require_identity(parse_draft(source.files), ssh_host, node)
         request = selection.build_request(source, names, node)
         preview = channel.preview(request)

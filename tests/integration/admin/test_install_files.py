@@ -33,7 +33,7 @@ def test_overrides_are_discarded_only_on_request_and_votes_are_kept(
     assert node_state.load(tmp_path, 0)[0] == StoredState(stored.groups, () if clear else stored.overrides)
 
 
-def test_refusal_on_pacemaker_host_explains_how_to_disable_pacemaker(tmp_path: Path) -> None:
+def test_pacemaker_host_refuses_the_files(tmp_path: Path) -> None:
     refusal = preview_change(InstallFiles(files=FILES), AdminContext(config_dir=tmp_path, is_pacemaker=True)).refusal
     assert refusal is not None
-    assert "/etc/corosync/corosync.conf" in refusal.text
+    assert refusal.code == "command-needs-hbcored"
