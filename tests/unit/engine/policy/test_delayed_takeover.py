@@ -10,6 +10,7 @@ import pytest
 from hbcore.daemon.api.status import build_status
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.two_nodes import TwoNodeSim, two_node_config
 from tests.support.sim.configs import build_cluster, with_takeover_delay
@@ -42,22 +43,18 @@ def test_manual_takeover_waits_for_a_start_command() -> None:
 
 
 @pytest.mark.parametrize(
-    ("takeover_ns", "code", "text"),
-    [
-        (MANUAL_TAKEOVER, "why-takeover-delayed", "failover is set to manual: run `hbctl group start web`"),
-        (300 * SECOND, "why-takeover-scheduled", "or now with `hbctl group start web`"),
-    ],
+    ("takeover_ns", "code"), [(MANUAL_TAKEOVER, "why-takeover-delayed"), (300 * SECOND, "why-takeover-scheduled")]
 )
-def test_alarm_names_the_command_that_ends_the_wait(takeover_ns: int, code: str, text: str) -> None:
+def test_incident_names_the_command_that_ends_the_wait(takeover_ns: int, code: str) -> None:
     sim = boot_pair(takeover_ns)
     sim.power_off(0)
     sim.run(2)
     engine = sim.nodes[1].engine
     assert engine is not None
-    (alarm,) = (
-        candidate for candidate in build_status(engine, StatusInputs(), sim.now).alarms if candidate.subject == "web"
-    )
-    assert (alarm.code, alarm.severity) == (code, "critical") and text in alarm.text
+    status = build_status(engine, StatusInputs(), sim.now)
+    (alarm,) = (candidate for candidate in status.alarms if candidate.subject == "web")
+    assert (alarm.code, alarm.severity) == (code, "critical")
+    assert check_incidents(status)[0].action.command == "hbctl group start web"
 
 
 def test_returning_owner_starts_the_waiting_group() -> None:
