@@ -326,7 +326,8 @@ class PacemakerBackend:
         action = submitted.goal.action
         deadline = time.monotonic() + timeout_s
         idle_polls = 0
-        while time.monotonic() <= deadline:
+        # An idle poll is confirmed even after the deadline. Otherwise, waits shorter than a poll would never succeed.
+        while time.monotonic() <= deadline or 0 < idle_polls < IDLE_POLLS_TO_SETTLE:
             # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
             idle_polls = 0 if await self._poll_busy(submitted) else idle_polls + 1
             elapsed_s = time.monotonic() - submitted.started_s

@@ -356,3 +356,15 @@ def test_forged_ban_cannot_force_a_promotion(c: SteppedCluster) -> None:
     node = c.locate("db", "Unpromoted")[0]
     ban = StateChange(SettingKind.BAN, f"dbs@{node}", Setting(node, score=MAX_SCORE, promoted=True))
     assert get_refusal(c.plan(Action(verb="undo", undo_id=encode_record(UndoRecord((ban,)))))) == "undo-invalid"
+
+
+def test_wait_that_is_shorter_than_one_poll_reports_a_finished_action(c: SteppedCluster) -> None:
+    """The TUI waits in short steps, and the scheduler takes seconds on a large or busy cluster."""
+
+    async def run() -> bool:
+        server = await PacemakerBackend.create()
+        response = await server.execute_action(Action(verb="standby", node="b"), ActorInfo())
+        return any([(await server.wait_settled(response.command_id, 0.005)).done for _ in range(2)])
+
+    c.start("", nodes="ab")
+    assert asyncio.run(run())
