@@ -225,7 +225,7 @@ PACEMAKER_COLUMNS = (Column("NAME", 20), Column("STATE", 11), Column("AGENT", 0)
 
 
 def build_pacemaker_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
-    """Return the fence devices, which are resources, and then the nodes. The status does not say which fences which."""
+    """Return the fence devices, which are resources, and then the nodes."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     devices = [
         (

@@ -101,6 +101,8 @@ class FencingTab(TableDetailView):
     async def fetch(self, client: ApiClient) -> None:
         from hbcore.api.requests.fence import ListFenceDevices  # not needed for the first screen
 
+        if not self.model.live_source.supports("fence list"):
+            return
         config = self._identify_config()
         if config != self._requested_for:
             self.info = None
@@ -155,7 +157,7 @@ class FencingTab(TableDetailView):
         return [tuple((model.shorten_names(text), tone) for text, tone in line) for line in lines]
 
     def clipboard_text(self) -> str:
-        return "hbctl fence list"
+        return "hbctl status --wide" if self.model.is_pacemaker else "hbctl fence list"
 
     # -- Actions -------------------------------------------------------------------------------------------------------
 

@@ -14,6 +14,7 @@ from hbtui.views import fencing, links
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.rows import ViewContext
 from screens.dialogs.link import build_remove_request
+from screens.tabs.fencing import FencingTab
 from tests.support.tui.memory_cluster import NODE1, NODE2, get_connection, healthy_status
 from tests.support.tui.pilot import NARROW, TuiDriver, running_tui
 
@@ -84,6 +85,7 @@ async def test_pacemaker_devices_are_shown_as_resources() -> None:
         await tui.select("group:power")
         await tui.select(f"fence:{NODE2}/0")
         assert list_enabled_actions(tui) == {"fencing.fence"}
+        assert not tui.app.get_view(FencingTab).error, "it must not send a query that Pacemaker refuses"
         await tui.press("3")
         await tui.shows("RECEIVER")
         assert list_enabled_actions(tui) == set()
