@@ -230,6 +230,9 @@ class PacemakerService:
         if self._backend is None or not self._is_member or not self._is_relay_current:
             return None
         status = self._backend.get_status()
+        if any(node.state == "unknown" for node in status.nodes):
+            # Corosync delivers nothing until it has dropped the silent node, so every node would send the same alert.
+            return None
         # Remote and guest nodes send no alerts, so no node may wait for them. A guest is lost along with its host.
         others = {item.get("name"): item for item in self._backend.snapshot.mon.iterfind("nodes/node[@type='remote']")}
         nodes = [

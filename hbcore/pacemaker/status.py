@@ -279,7 +279,8 @@ def _build_node_alarms(
     reachable = {link.peer for link in links if link.state == "up"}
     for node in nodes:
         record = fencings.get(node.name)
-        since = at - token_s if node.contact == "lost" else at
+        has_token_expired = node.contact == "lost" and node.state != "unknown"
+        since = at - token_s if has_token_expired else at
         if node.state in ("unclean", "fencing"):
             code = _choose_unclean_code(node, record, is_alive=node.contact == "self" or node.name in reachable)
             yield make_alarm(f"pcmk-node-{node.state}", coded(code, node=node.name), since, node.name)

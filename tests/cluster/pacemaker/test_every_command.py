@@ -27,6 +27,7 @@ from tests.support.cluster.pacemaker import (
     REQUIREMENTS,
     START_TIMEOUT_S,
     crm_mon,
+    lengthen_token,
     online_nodes,
     status,
     website_owner,
@@ -258,12 +259,7 @@ def test_groups_of_a_silent_owner_are_unknown_until_it_is_fenced(c: Cluster) -> 
 
     succeed(c, "takeover node2")
     assert {item["node"] for item in status(c)["fence_devices"] if item["checked_at"]} == {"node1", "node2"}
-    # A long token keeps Pacemaker from reacting, while the links fail as quickly as before.
-    timers = "s/version: 2/&\\ntoken: 40000\\nconsensus: 1000\\ninterface {\\nlinknumber: 0\\n"
-    timers += "knet_ping_interval: 500\\nknet_ping_timeout: 2000\\n}/"
-    for node in ("node1", "node2"):
-        c.run(node, "sed", "-i", timers, "/etc/corosync/corosync.conf")
-    assert c.run("node1", "corosync-cfgtool", "-R").code == 0
+    lengthen_token(c, ("node1", "node2"))
     c.power_off("node2")
     until(lambda: read_states() == ("unknown", "unknown"), START_TIMEOUT_S, 1)
     until(lambda: read_states() == ("offline", "started"), 3 * START_TIMEOUT_S, 3)

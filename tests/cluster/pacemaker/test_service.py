@@ -17,7 +17,15 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from hbcore.alerts.notifications import NODE_STAGGER_S
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_TIMEOUT_S, online_nodes, status, website_owner
+from tests.support.cluster.pacemaker import (
+    NODES,
+    REQUIREMENTS,
+    START_TIMEOUT_S,
+    lengthen_token,
+    online_nodes,
+    status,
+    website_owner,
+)
 from tests.support.cluster.queries import until
 from tests.support.cluster.remote_admin import CLIENT
 from tests.support.paths import ROOT
@@ -128,3 +136,10 @@ def test_hung_pacemaker_alerts_and_is_down_in_the_metrics(site: tuple[Cluster, I
     assert c.run("node3", "kill", "-CONT", *pids).code == 0
     inbox.expect("success", "node3", quiet_s=5)
     assert read_metrics(c, "node3", "hbcore_up") == [({}, 1.0)]
+
+
+def test_token_that_outlasts_the_next_senders_turn_gives_one_alert(site: tuple[Cluster, Inbox]) -> None:
+    c, inbox = site
+    lengthen_token(c)
+    c.power_off("node1")
+    inbox.expect("failure", "node1", quiet_s=NODE_STAGGER_S + 10)

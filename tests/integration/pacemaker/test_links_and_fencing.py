@@ -29,6 +29,7 @@ def test_groups_are_unknown_once_the_last_link_to_their_owner_is_down(c: Stepped
         status = status_from_file(c.path, corosync={**corosync, "stats.knet.node1.link1.connected": connected})
         assert [group.state for group in status.groups] == [state, state]
         assert [incident.cause.code for incident in list_incidents(status, [])] == [title]
+        assert [alarm.since for alarm in status.alarms] == [status.at], "the token timeout has not passed"
 
 
 def test_each_node_has_the_state_of_its_fence_devices(c: SteppedCluster) -> None:

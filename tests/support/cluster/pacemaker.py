@@ -133,3 +133,12 @@ class SampleCluster:
 def run_sample_cluster(nodes: Sequence[str] = NODES) -> Iterator[SampleCluster]:
     with Cluster(command=BOOT_COMMAND, nodes=nodes) as lab:
         yield SampleCluster(lab, nodes)
+
+
+def lengthen_token(c: Cluster, nodes: tuple[str, ...] = NODES) -> None:
+    """Make Pacemaker learn of a lost node only after 40 s, while its links fail as quickly as before."""
+    timers = "s/version: 2/&\\ntoken: 40000\\nconsensus: 1000\\ninterface {\\nlinknumber: 0\\n"
+    timers += "knet_ping_interval: 500\\nknet_ping_timeout: 2000\\n}/"
+    for node in nodes:
+        c.run(node, "sed", "-i", timers, "/etc/corosync/corosync.conf")
+    assert c.run("node1", "corosync-cfgtool", "-R").code == 0
