@@ -151,8 +151,11 @@ def write_relations(cib: Element, group: str, relation: str, others: Sequence[st
     for item in _list_default_relations(cib, group, relation):
         if replace(item, id="") not in wanted:
             remove_constraint(cib, item.id)
+    # `read_relations` omits a mandatory anti-colocation, so the caller may be unaware that it would weaken one.
+    existing = [replace(item, id="") for item in list_constraints(cib)]
     for item in wanted:
-        put_constraint(cib, item)
+        if replace(item, score=inf) not in existing:
+            put_constraint(cib, item)
 
 
 def add_default_roles(cib: Element, clone: str) -> None:

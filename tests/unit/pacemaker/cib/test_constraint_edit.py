@@ -71,3 +71,9 @@ def test_clone_stays_promotable_while_a_set_names_its_role() -> None:
     with pytest.raises(ControlError) as refusal:
         clones.set_mode(cib, groups.find_element(cib, "db"), "yes")
     assert refusal.value.code == "pcmk-clone-constraint"
+
+
+def test_group_option_does_not_weaken_a_mandatory_anti_colocation() -> None:
+    cib = build_cib('<rsc_colocation id="x" rsc="a" with-rsc="b" score="-INFINITY"/>')
+    constraint_edit.write_relations(cib, "a", "prefers-apart", ["b"])
+    assert [element.get("score") for element in cib.iter("rsc_colocation")] == ["-INFINITY"]
