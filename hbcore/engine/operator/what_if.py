@@ -227,9 +227,19 @@ def _forecast_takeover(
     if blocker := replication.forecast_takeover_blocker(config, group, source, unprotected=unprotected):
         nodes = (("replica_node", target), ("partner_node", source))
         return PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
-    if delay_ns := group.takeover_delay_ns:
-        code = Blocker.TAKEOVER_DELAYED if delay_ns == MANUAL_TAKEOVER else "takeover-after-delay"
-        return PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
+    step = _forecast_undelayed_takeover(config, lease, group, source, target, armed=armed)
+    args = (("node", target),)
+    if group.takeover_delay_ns == MANUAL_TAKEOVER:
+        return PlanStep("blocked", group.name, source, target, code=Blocker.TAKEOVER_DELAYED, args=args)
+    if group.takeover_delay_ns and step.kind == "move":  # the end of a delay does not replace a confirmation
+        return PlanStep("blocked", group.name, source, target, code="takeover-after-delay", args=args)
+    return step
+
+
+def _forecast_undelayed_takeover(
+    config: ClusterConfig, lease: LeaseTiming, group: GroupDef, source: str, target: str, *, armed: bool
+) -> PlanStep:
+    """Return when, or whether, `target` may assume that the lost node `source` no longer runs the group."""
     if not (group.exclusive or config.fences_all_groups):
         return PlanStep("move", group.name, source, target, lease.deadtime_ns)
     args = (("node", source),)
@@ -237,7 +247,9 @@ def _forecast_takeover(
         case "device":
             return PlanStep("move", group.name, source, target, code="after-fencing", args=args)
         case "timeout":
-            wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, config.timing.stop_allowance_ns)
+            # The wait begins with the first probe, after two missed heartbeats (`is_late`), and a claim follows it.
+            silence_ns = unfenced_takeover_ns(lease, lease.grace_ns, config.timing.stop_allowance_ns)
+            wait_ns = 2 * lease.keepalive_ns + silence_ns + lease.claim_ns
             return PlanStep("move", group.name, source, target, wait_ns, "after-probe", args)
         case "watchdog" if armed:
             wait_ns = lease.deadtime_ns + lease.grace_ns + WATCHDOG_RESET_NS

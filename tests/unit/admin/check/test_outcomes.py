@@ -47,7 +47,7 @@ def test_each_group_has_one_outcome(haresources: str, ha_cf: str, yaml: str, exp
 
 def test_sample_timers_give_the_whole_wait_and_its_remedy() -> None:
     outcome, remedy = list_outcomes(parse("node2 db\n", "keepalive 2\ndeadtime 30\n"))
-    assert {("node", "node2"), ("to", "node1"), ("delay", "89 s")} <= set(outcome.args)
+    assert {("node", "node2"), ("to", "node1"), ("delay", "97 s")} <= set(outcome.args)
     assert remedy.code == "deadtime-slow"
 
 

@@ -10,6 +10,7 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.engine.majority import MajoritySim
 from tests.support.sim.configs import (
+    SLOW_TIMING,
     build_cluster,
     with_fence_devices,
     with_ping_node,
@@ -62,6 +63,18 @@ def test_unfenced_pair_waits_only_once_for_a_group_and_its_dependent() -> None:
     assert sim.owners(second.name) == ["node2"]
 
 
+def test_unfenced_pair_takes_over_at_the_forecast_time() -> None:
+    config = replace(build_cluster(2, exclusive_groups=1), timing=SLOW_TIMING)
+    (step,) = forecast_from_config(config).values()
+    sim = MajoritySim(config)
+    sim.world.run(3)
+    sim.node(1).power_off()
+    sim.world.run(step.outage_ns / SECOND - 1)
+    assert sim.owners(step.subject) == []
+    sim.world.run(1.2)
+    assert sim.owners(step.subject) == ["node2"]
+
+
 EXCLUSIVE = build_cluster(3, exclusive_groups=1)
 
 
@@ -73,6 +86,7 @@ EXCLUSIVE = build_cluster(3, exclusive_groups=1)
         (with_fence_devices(EXCLUSIVE), "move", "after-fencing"),
         (with_takeover_delay(build_cluster(3)), "blocked", "takeover-delayed"),
         (with_takeover_delay(build_cluster(3), 60 * SECOND), "blocked", "takeover-after-delay"),
+        (with_takeover_delay(EXCLUSIVE, 60 * SECOND), "blocked", "waits-for-fencing"),
     ],
 )
 def test_forecast_names_what_a_takeover_waits_for(config: ClusterConfig, kind: str, code: str) -> None:
