@@ -227,6 +227,8 @@ class _Cluster:
         """The outages of each current group that has had any, oldest first."""
         by_group: dict[str, list[Outage]] = {}
         for outage in find_outages(self._events, self.status):
+            if outage.is_truncated and outage.until is not None:
+                continue  # its downtime would seem to have shrunk; `hbctl report` reads the older events
             if outage.group in self.groups:
                 by_group.setdefault(outage.group, []).append(outage)
         return by_group

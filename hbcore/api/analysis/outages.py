@@ -155,6 +155,7 @@ class Outage(Struct, frozen=True, kw_only=True):
         since: When it went down, or when that was noticed if `is_lower_bound`.
         until: When the outage ended; None while it goes on.
         is_lower_bound: The group may have been down for longer. Show the downtime as "at least".
+        is_truncated: The events begin after the loss of its node, so they show only the end of the outage.
         is_approximate: The times are whole seconds, as in Pacemaker's records.
         is_confirmed: False for an ongoing outage in which the group may still be serving, on a node that is lost but
             not known to be off, or that failed to stop it.
@@ -170,6 +171,7 @@ class Outage(Struct, frozen=True, kw_only=True):
     since: float
     until: float | None = None
     is_lower_bound: bool = False
+    is_truncated: bool = False
     is_approximate: bool = False
     is_confirmed: bool = True
     steps: tuple[OutageStep, ...]
@@ -509,6 +511,8 @@ class _Replay:
         fence_steps = {step.kind: step for step in self._fence_steps.get(history.owner, ()) if step.at >= began_at}
         steps = sorted([*fence_steps.values(), *steps], key=lambda step: step.at)
         status = self._groups.get(group)
+        # Without hbtui's service, Pacemaker never logs a loss.
+        lacks_earlier_events = loss is None and not history.owned_since and not self._status.is_pacemaker
         outage = Outage(
             group=group,
             title=status.display_name if status is not None else self._titles.get(group, group),
@@ -517,6 +521,7 @@ class _Replay:
             since=steps[0].at,
             is_lower_bound=steps[0].kind not in ("moving", "stopping", "restarting", "resource-stopping")
             or steps[0].reason not in _EXACT_STOP_REASONS,
+            is_truncated=lacks_earlier_events and steps[0].kind in ("takeover", *FENCE_KINDS),
             is_approximate=self._status.is_pacemaker,
             steps=tuple(steps),
         )

@@ -171,6 +171,20 @@ def test_recovered_incidents_name_the_longest_outage_on_any_node_and_are_newest_
     assert [(item.nodes, "40.0" in item.title.text) for item in incidents] == [(["c"], True), (["b"], False)]
 
 
+def test_downtime_does_not_shrink_when_its_first_events_are_no_longer_recent() -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    group = status.groups[0].name
+    events = [
+        logged("peer-lost", "b", "a", 1000),
+        logged("fencing", "b", "a", 1030),
+        logged("fenced", "b", "a", 1035),
+        logged("taken-over", group, "a", 1039, peer="b"),
+        logged("group-started", group, "a", 1040),
+    ]
+    impacts = [check_incidents(status, events[first:])[0].impact.text for first in range(len(events))]
+    assert re.findall(r"([\d.]+) s\b", " ".join(impacts)) == ["40.0"]
+
+
 def test_further_impact_leaves_out_only_what_the_title_states() -> None:
     cluster = Cluster()
     cluster.sim.machines[0].kill_services()
