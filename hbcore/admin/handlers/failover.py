@@ -138,7 +138,7 @@ class FailoverTest:
         try:
             endpoints = endpoints or self._list_endpoints(self.origin)
         except ControlError:
-            self.untested.append(make_message("group-test-ports-unknown", group=self.title, node=self.origin))
+            self.untested.append(make_message("group-test-ports-unknown", node=self.origin))
             return []
         if not endpoints:
             self.untested.append(make_message("group-test-no-port", group=self.title))
@@ -189,7 +189,7 @@ class FailoverTest:
         if not unrestored:
             messages.append(make_message("group-test-restored", group=self.title, node=self.origin))
         failures += unrestored
-        if not failures and not any(move.endpoints for move in moves):
+        if not failures and not any(move.endpoints for move in moves if move.node != self.origin):
             failures.append(make_message("group-test-inconclusive", group=self.title))
         return ApplyResult(
             changed=True,

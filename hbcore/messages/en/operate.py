@@ -165,7 +165,7 @@ MESSAGES: dict[str, str] = {
     "group-test-served": "{group} on {node}: downtime about {seconds} s; {client} connected to {endpoints}.",
     "group-test-moved": "{group} on {node}: downtime about {seconds} s; client access was not tested.",
     "group-test-restored": "{group} is back on {node}.",
-    "group-test-inconclusive": "The test is inconclusive: {group} moved, but no port was reached.",
+    "group-test-inconclusive": "The test is inconclusive: {group} moved, but no port was reached on another node.",
     "group-test-move-failed": "{group} did not move to {node}: {reason}",
     "group-test-no-effect": "The command did not take effect.",
     "group-test-no-answer": "{client} cannot connect to {endpoints} on {node}. Check the firewall of {node}, the "
@@ -178,7 +178,7 @@ MESSAGES: dict[str, str] = {
     "group-test-no-port": "Not tested: client access, because no TCP port of {group} is known. Name one with `hbctl "
     "group test {group} --port PORT`.",
     "group-test-ports-unknown": "Not tested: client access, because {node} could not be asked for its ports. Run the "
-    "test there, or name a port with `hbctl group test {group} --port PORT`.",
+    "test there.",
     "group-test-too-many": "Not tested: the addresses and ports after the first {max}.",
     "group-test-closed": "Not tested: {endpoints}, to which {client} could not connect even before the test.",
     "group-test-unrelated": "Not tested: {endpoints}. The service stayed on {origin}, so it is not part of the group, "

@@ -96,6 +96,20 @@ def test_firewall_on_only_the_standby_fails_the_test_and_the_pin_survives(tmp_pa
                 c.call_api(node, "query", 60, request=request)
 
 
+@pytest.mark.slow
+def test_port_that_is_reached_only_on_the_original_node_is_inconclusive() -> None:
+    with Cluster() as c:
+        for node in ("node1", "node2"):  # without a tunnel, only the node that runs the test can connect
+            (c.directory(node, "config") / "tunnel.key").unlink()
+            (c.directory(node, "config") / "hbcore.yaml").write_text("schema: 1\nprofile: vm\n")
+        c.start()
+        c.wait_served(by="node1", timeout=90)
+        until(lambda: c.status("node2")["groups"][0]["state"] == "started", 60, 0.5)
+        assert c.run("node2", "nft", FIREWALL).code == 0
+        report = run_test(c, VIP, "--port", "80", on="node2", error="group-test-inconclusive")
+        assert [move["endpoints"] for move in report["moves"]] == [[], [WEB]]
+
+
 @pytest.fixture(scope="module")
 def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     nodes = ["node1", "node2", "node3", "node4"]
