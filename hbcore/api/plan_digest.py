@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Container
 
 from msgspec.structs import replace
 
@@ -10,9 +11,16 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 
 
-def add_digest(plan: ActionPlan, premise: object = None) -> ActionPlan:
-    """Return the plan with its `digest`. `premise` is a value that it does not show, but that must not change."""
-    effects = [_describe_effect(effect) for effect in plan.effects]
+def add_digest(plan: ActionPlan, premise: object = None, *, down_groups: Container[str] = ()) -> ActionPlan:
+    """Return the plan with its `digest`.
+
+    Args:
+        plan: The plan.
+        premise: A value that the plan does not show, but that must not change.
+        down_groups: The groups in an outage. Moving one counts as starting it, because the plan alternates between
+            the two while a failed start is retried.
+    """
+    effects = [_describe_effect(effect, down_groups) for effect in plan.effects]
     warnings = [warning.text for warning in plan.warnings]
     content = repr((plan.command, plan.level, sorted(effects), sorted(warnings), premise))
     return replace(plan, digest=hashlib.blake2b(content.encode(), digest_size=8).hexdigest())
@@ -25,8 +33,10 @@ def refuse_if_different(plan: ActionPlan, action: Action) -> ActionPlan:
     return plan
 
 
-def _describe_effect(effect: PlannedEffect) -> str:
+def _describe_effect(effect: PlannedEffect, down_groups: Container[str]) -> str:
     """Return what an effect does, without its estimated downtime."""
+    if effect.kind == "move" and effect.subject in down_groups and not effect.in_place_operation:
+        effect = PlannedEffect(kind="start", subject=effect.subject, node=effect.to)
     explanation = ""
     if effect.message is not None:
         # These quote the output of the latest failure, or the time that is left of a pin.

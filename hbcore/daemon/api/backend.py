@@ -510,7 +510,8 @@ class DaemonBackend:
         if plan.command.verb in (CommandVerb.FENCE, CommandVerb.FORCE_QUORUM, CommandVerb.DRBD_PROMOTE):
             # An operator who has seen that a node is off knows nothing about a later boot of it.
             return add_digest(api_plan, [peer.incarnation for peer in self._engine.state.peers.values()])
-        return add_digest(api_plan)
+        down_groups = {name for name, group in self._engine.state.groups.items() if group.in_outage}
+        return add_digest(api_plan, down_groups=down_groups)
 
 
 def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:

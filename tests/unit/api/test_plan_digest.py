@@ -32,3 +32,9 @@ def test_new_estimate_and_repeated_failure_are_the_same_plan() -> None:
 )
 def test_different_plan_is_refused(plan: ActionPlan) -> None:
     assert refuse_if_different(plan, CONFIRMED).refusal is not None
+
+
+@pytest.mark.parametrize(("down", "node", "is_same"), [("web", "b", True), ("web", "c", False), ("db", "b", False)])
+def test_move_equals_a_start_on_its_destination_only_during_an_outage(down: str, node: str, is_same: bool) -> None:
+    start = replace(PLAN, effects=[PlannedEffect(kind="start", subject="web", node=node), BLOCKED])
+    assert (add_digest(PLAN, down_groups=[down]).digest == add_digest(start).digest) == is_same
