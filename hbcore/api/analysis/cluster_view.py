@@ -210,10 +210,8 @@ class _GroupMerger:
         return self._groups[status.node].get(name)
 
     def _merge_group(self, group: GroupStatus) -> GroupStatus:
-        if group.withheld_nodes:
-            group = replace(
-                group, withheld_nodes=[node for node in group.withheld_nodes if self._is_withheld(group, node)]
-            )
+        if group.state != "started":
+            group = replace(group, withheld_nodes=self._merge_withheld_nodes(group))
         if group.node is None:
             return replace(group, reasons=self._collect_reasons(group))
         owner = self._peers.get(group.node)
@@ -237,6 +235,14 @@ class _GroupMerger:
             failback=own.failback,
             failover_blocker=blocker or group.failover_blocker,
         )
+
+    def _merge_withheld_nodes(self, group: GroupStatus) -> list[str]:
+        if group.state not in ("starting", "stopping"):
+            return [node for node in group.withheld_nodes if self._is_withheld(group, node)]
+        # Only the owner knows whether it is retrying a failed start.
+        owner = self._peers.get(group.node or "")
+        own = self._find_group(owner.status, group.name) if owner is not None else None
+        return (own or group).withheld_nodes
 
     def _is_withheld(self, group: GroupStatus, node: str) -> bool:
         """True unless the node denies it. The heartbeats of a standby do not show whether it has other obstacles."""

@@ -59,6 +59,8 @@ _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
 _DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
+# The remedies of these alarms override a protection, on the condition that the lost nodes are off.
+_OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
 _LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
@@ -157,9 +159,22 @@ def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -
     drafts = _Grouping(cluster).list_drafts()
     ranked = [(_Narrator(cluster, draft).build_incident(), draft.rank) for draft in drafts]
     ranked.sort(key=lambda item: (WORST_FIRST.index(item[0].state), item[1], item[0].key))
-    current = [incident for incident, _ in ranked if incident.state != "ok"]
+    current = _absorb_standbys([incident for incident, _ in ranked if incident.state != "ok"])
     repaired = [incident for incident, _ in ranked if incident.state == "ok"]
     return [*current, *sorted(repaired, key=lambda incident: incident.since or 0.0, reverse=True)]
+
+
+def _absorb_standbys(incidents: Sequence[Incident]) -> list[Incident]:
+    """Make each standby a detail of the worse incident that advises lifting it, if there is one."""
+    kept: list[Incident] = []
+    for incident in incidents:
+        advised = [item.action.action for item in kept] if incident.kind == "standby" else []
+        if incident.action.action in advised:
+            index = advised.index(incident.action.action)
+            kept[index] = replace(kept[index], details=[*kept[index].details, *incident.details])
+        else:
+            kept.append(incident)
+    return kept
 
 
 def build_status_document(status: ClusterStatus, incidents: Sequence[Incident]) -> dict[str, object]:
@@ -652,7 +667,7 @@ class _Narrator:
         times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         actions = [story.action]
-        if (restoration := self._advise_on_override(story.action)) is not None:
+        if (restoration := self._advise_on_override(story)) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
         return Incident(
             key=self._draft.key,
@@ -705,10 +720,12 @@ class _Narrator:
         text = _to_message(coded(f"step-{step}", **args))
         return NextAction(text=text, command=command, action=action, view=view)
 
-    def _advise_on_override(self, repair: NextAction) -> NextAction | None:
-        """Return how to lift a standby or ban that keeps one of the groups down. The view remains that of `repair`."""
-        if self._has_sign_of_life():
+    def _advise_on_override(self, story: _Story) -> NextAction | None:
+        """Return how to lift a standby or ban that keeps one of the groups down. The view remains the story's."""
+        if self._has_sign_of_life() or story.kind == "left-blocked":
             return None  # the other side may still be serving
+        if story.impact == "data":
+            return None  # the data must be checked before anything starts on it
         groups = (self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES)
         group = next((group for group in groups if group.withheld_nodes), None)
         if group is None:
@@ -730,7 +747,7 @@ class _Narrator:
                 )
                 text = coded("step-with-origin", step=text, origin=origin)
         command = format_action(action, self._status.display_names)
-        return replace(repair, text=_to_message(text), command=command, action=action)
+        return replace(story.action, text=_to_message(text), command=command, action=action)
 
     def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
         """Return the actions after the first, and the alarms' remedies that none of the actions repeats."""
@@ -741,7 +758,10 @@ class _Narrator:
             else:
                 steps.append(coded("step-with-command", step=action.text, command=action.command))
         has_cleanup = any(item.action is not None and item.action.verb == "cleanup" for item in actions)
+        is_lost_node_running = self._silent_nodes != self._draft.lost
         for finding in self._findings:
+            if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
+                continue
             remedy = find_remedy(finding.problem.coded)
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
             if remedy and not is_repeated and not (has_cleanup and finding.code in _FAILURE_ACCOUNTS):

@@ -415,14 +415,15 @@ def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
     cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
     owner, *others = cluster.sim.machines
     for machine in others:
-        machine.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
+        machine.agents[GROUP, SERVICE] = AgentBehavior(start_ns=SECOND, failing=frozenset({"start"}))
     assert owner.run_command("standby", "node1") == ""
     cluster.sim.run(5)
     for step in range(30):  # this includes a retry
         cluster.sim.run(0.4)
-        incident = cluster.list_incidents(step % nodes)[0]
+        incident, *further = cluster.list_incidents(step % nodes)
         assert incident.action.action == Action(verb="online", node="node1")
-        assert len(incident.further_steps) == 1 and len(incident.key_details) <= nodes
+        assert not further
+        assert len(incident.further_steps) == 1 and len(incident.key_details) <= nodes + 1
     assert owner.run_command("online", "node1") == ""
     cluster.sim.run(4)
     assert [(item.state, item.action.action) for item in cluster.list_incidents(0)] == [("warning", CLEANUP)]
@@ -435,6 +436,34 @@ def test_standby_is_lifted_first_after_the_owner_is_lost() -> None:
     cluster.sim.machines[0].power_off()
     cluster.sim.run(8)
     assert cluster.list_incidents(1)[0].action.action == Action(verb="online", node="node2")
+
+
+def test_standby_is_not_lifted_first_after_a_failed_stop() -> None:
+    cluster = Cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    owner, standby = cluster.sim.machines
+    assert standby.run_command("standby", "node2") == ""
+    cluster.sim.run(1)
+    owner.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"stop"}))
+    owner.request_shutdown()
+    cluster.sim.run(25)
+    assert cluster.list_incidents(1)[0].action.text.code == "step-stop-and-rejoin"
+
+
+def test_standby_is_not_lifted_before_the_data_is_checked() -> None:
+    status = healthy_status()
+    group = replace(status.groups[0], state="stopped", node=None, withheld_nodes=[status.node])
+    text = coded("alarm-stray-copy", group=group.name, resources=SERVICE, node=status.node)
+    alarm = make_alarm("alarm-stray-copy", text, 1.0, group.name)
+    incident = check_incidents(replace(status, groups=[group], alarms=[alarm]))[0]
+    assert incident.action.text.code == "remedy-alarm-stray-copy"
+
+
+def test_forced_quorum_is_not_advised_while_the_other_side_runs() -> None:
+    cluster = Cluster(with_ping_node(build_cluster(3, exclusive_groups=1)))
+    cluster.sim.network.firewalled.add(2)
+    cluster.sim.run(6)
+    (incident,) = cluster.list_incidents(2)
+    assert (incident.action.text.code, incident.further_steps) == ("step-repair-network", [])
 
 
 def test_standby_is_not_lifted_during_its_own_move() -> None:
