@@ -20,6 +20,7 @@ from textual.color import Color
 from hbcore.api.schema.agents import OperationOutput, OutputParams
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.schema.status import Alarm
+from hbtui.data.node_views import DualRun
 from hbtui.views.glyphs import ASCII
 from screens.app import FRAME_INTERVAL_S, HbApp
 from screens.dialogs.confirm import ConfirmDialog
@@ -194,7 +195,7 @@ async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_long_mess
         await tui.shows("line-19")
 
 
-async def test_tables_stay_in_place_during_an_incident_and_a_message() -> None:
+async def test_tables_stay_in_place_during_an_incident_a_message_and_a_banner() -> None:
     async with running_tui(NARROW, shop_status()) as tui:
         await tui.shows("UPTIME")
         positions = [find_line(tui, title) for title in ("LINKS", "UPTIME")]
@@ -208,6 +209,10 @@ async def test_tables_stay_in_place_during_an_incident_and_a_message() -> None:
         await tui.wait_for_preview()
         await tui.press("escape")
         await tui.until(lambda: tui.app.view.region == region)
+        tui.app.model.node_views.dual_run = DualRun(lost.groups[0], ("node1", "node2"), 0.0, 1.0)
+        tui.app.check_split_brain()
+        await tui.shows("██")
+        assert [find_line(tui, title) for title in ("LINKS", "UPTIME")] == positions
 
 
 @pytest.mark.system
