@@ -16,6 +16,7 @@ import msgspec
 
 from hbcore.admin.channel import AdminChannel
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
+from hbcore.api.client.last_command import forget_last_command
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.base import Message
@@ -71,6 +72,7 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
         _require_confirmation(invocation, preview, confirm_name)
+        forget_last_command()
         result = plan.apply(lambda message: None) if invocation.json else _apply_with_progress(plan)
         if not result.changed:
             _raise_refusal(result.refusal)

@@ -22,6 +22,7 @@ from hbcore.api.client.public import (
     Outage,
     apply_and_follow,
     build_apply_params,
+    forget_last_command,
     format_destination,
     parse_target,
     save_last_command,
@@ -411,6 +412,7 @@ class AppModel(Struct):
             return self.get_client(target)  # the feed reconnects by itself
 
         async def apply_and_log() -> ApplyResult:
+            forget_last_command()
             try:
                 params = build_apply_params(request, draft.base, reason=reason)
                 result = await apply_and_follow(get_client, params, on_progress)
@@ -444,6 +446,8 @@ class AppModel(Struct):
             raise ControlError("tui-node-still-up", node=self.short_name(action.node or ""))
         outcome = await self.get_client(target).execute_action(msgspec.structs.replace(action, tool=TOOL_NAME))
         self.log.record_action(time.time(), target, action, outcome)
+        if action.undo_id and outcome.accepted:
+            forget_last_command()
         self._save_last_command(target)
         return outcome
 

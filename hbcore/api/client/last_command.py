@@ -6,6 +6,7 @@ ignored if another account could have written it.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pwd
 import shlex
@@ -82,6 +83,16 @@ def save_last_command(command: LastCommand) -> bool:
     except (OSError, RuntimeError):
         return False
     return True
+
+
+def forget_last_command() -> None:
+    """Drop the stored command, once it is undone or a configuration change begins.
+
+    An undone command would also match a colleague's repetition of it. A change may take effect without returning its
+    undo ID, as after Ctrl+C, and the command before it must not be offered in its place.
+    """
+    with contextlib.suppress(OSError, RuntimeError):
+        _get_path().unlink()
 
 
 def load_last_command() -> LastCommand | None:

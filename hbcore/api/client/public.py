@@ -54,7 +54,7 @@ from hbcore.api.client.connection import (
     query_node,
 )
 from hbcore.api.client.journal import JournalFollower
-from hbcore.api.client.last_command import LastCommand, format_destination, save_last_command
+from hbcore.api.client.last_command import LastCommand, forget_last_command, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
     POLL_INTERVAL_S,
     PeerSession,
@@ -136,6 +136,7 @@ __all__ = [
     "find_partitions",
     "find_secrets",
     "find_worst_replica",
+    "forget_last_command",
     "format_acknowledgment",
     "format_action",
     "format_applying",

@@ -22,6 +22,7 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.admin import name_matching
+from hbcore.api.client.last_command import forget_last_command
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, ActionPlan, Scope, SettleResult
 from hbcore.api.schema.status import ClusterStatus
@@ -284,6 +285,8 @@ async def _execute(
     result = None
     undo_hint = []
     if refusal is None:
+        if request.undo_id:
+            forget_last_command()
         undo_hint = offer_undo(invocation, plan.command, plan.undo_id, status.cluster)  # the wait may be interrupted
         if plan.changed and shows_plan:
             _print_plan(plan, status.display_names)

@@ -257,7 +257,7 @@ MESSAGES: dict[str, str] = {
     "undo-intermediate": "Version {version} only stopped groups for the next version. Undo that one instead; see "
     "`hbctl config history`.",
     "undo-invalid": "This is not an undo ID of this cluster. Pass the whole `undo_id` from the output of --json.",
-    "undo-last": "Last command: {command} (by {user}, {age} ago)",
+    "undo-last": "Last command that can be undone: {command} (by {user}, {age} ago)",
     "undo-nothing": "This account has no command to undo on this machine. For configuration changes, see "
     "`hbctl config history`.",
     "undo-elsewhere": "The last command, `{command}`, was sent elsewhere. To undo it, run `{undo}`.",

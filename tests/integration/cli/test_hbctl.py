@@ -535,6 +535,7 @@ def test_plain_undo_shows_the_last_command_and_always_asks(
     assert code == 0 and "aXYZ" not in output
     assert output.index("hbctl standby") < output.index("alice") < output.index("[y/N]")
     assert [action.undo_id for action in served.cluster.actions] == ["", "aXYZ"]
+    assert json.loads(served.hbctl("undo", "--dry-run", "--json").stdout)["error"]["code"] == "undo-nothing"
 
 
 def test_plain_undo_refuses_another_cluster_and_an_untrusted_file(served: ServerThread) -> None:
