@@ -415,7 +415,7 @@ def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
     cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
     owner, *others = cluster.sim.machines
     for machine in others:
-        machine.agents[GROUP, SERVICE] = AgentBehavior(start_ns=SECOND, failing=frozenset({"start"}))
+        machine.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
     assert owner.run_command("standby", "node1") == ""
     cluster.sim.run(5)
     for step in range(30):  # this includes a retry
@@ -427,6 +427,20 @@ def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
     assert owner.run_command("online", "node1") == ""
     cluster.sim.run(4)
     assert [(item.state, item.action.action) for item in cluster.list_incidents(0)] == [("warning", CLEANUP)]
+
+
+def test_advice_stays_the_same_during_a_slow_retry() -> None:
+    cluster = Cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    standby, other = cluster.sim.machines
+    other.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
+    assert standby.run_command("standby", "node1") == ""
+    cluster.sim.run(5)
+    other.agents[GROUP, SERVICE] = AgentBehavior(hanging=frozenset({"start"}))
+    cluster.sim.run(8)
+    status = status_of(standby)
+    assert status is not None and status.groups[0].state == "starting"
+    for index in (0, 1):
+        assert cluster.list_incidents(index)[0].action.action == Action(verb="online", node="node1")
 
 
 def test_standby_is_lifted_first_after_the_owner_is_lost() -> None:
