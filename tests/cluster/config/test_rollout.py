@@ -178,7 +178,7 @@ def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) ->
     assert [inventory["node"] for inventory in inventories] == [HOST["node2"], HOST["node1"]]
     versions: Any = c.call_api("node2", "versions", 20)
     assert versions[0]["reason"] == "ticket 7"
-    stale = c.apply_request("node1", {"type": "delete-group", "group": SECOND}, drafted["base"])
+    stale = c.apply_request("node1", {"type": "remove-group", "group": SECOND}, drafted["base"])
     assert stale["refusal"]["code"] == "review-changed", "the draft is based on an older configuration"
     with pytest.raises(LabError, match="nonsense"):
         c.call_api("node1", "draft", 20, request={**request, "settings": {"nonsense": 1}})
