@@ -29,8 +29,8 @@ MOUSE_OFF = b"\x1b[?1003l"
 def test_ctrl_z_suspends_and_fg_resumes() -> None:
     # job control needs a controlling terminal
     shell = ["setsid", "--ctty", "--wait", "bash", "--norc", "--noprofile", "-i"]
-    with fake_node() as (socket, _), Terminal(program=shell, PS1="> ") as terminal:
-        terminal.until(b"> ")
+    with fake_node() as (socket, _), Terminal(program=shell, PS1="shell> ") as terminal:
+        terminal.until(b"shell> ")
         terminal.type(f"{shlex.join(HBTUI)} {socket}\n")
         terminal.until(b"HEALTHY")
         terminal.type("\x1a")
@@ -47,7 +47,7 @@ def test_ctrl_z_suspends_and_fg_resumes() -> None:
         terminal.until(ALT_ON, after=mark)
         terminal.until(b"httpd", after=mark)
         terminal.type("q")
-        terminal.until(b"> ", after=terminal.out.rindex(ALT_ON))
+        terminal.until(b"shell> ", after=terminal.out.rindex(ALT_ON))
         terminal.type("exit\n")
         assert terminal.wait_exit() == 0
 
