@@ -50,7 +50,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         local_blocker = SCRIPT_MISSING
     if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):
         return Placement(None, local_blocker)
-    if local_blocker == Blocker.CHECK_PENDING:
+    if local_blocker == Blocker.CHECK_PENDING or _is_loading(state, group, local_blocker, now_ns):
         return Placement(state.node_name, local_blocker)
     if local_blocker and (successor := _choose_successor(state, group, now_ns)):
         return Placement(successor, local_blocker)
@@ -101,6 +101,15 @@ def is_faulty_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
     if not _has_lost_agent(group, now_ns):
         return False
     return not group.exclusive or fencing.can_fence_this_node(state, group, now_ns)
+
+
+def _is_loading(state: EngineState, group: Group, blocker: str, now_ns: int) -> bool:
+    """True for up to a grace period while this node inspects and probes a definition that it has just loaded.
+
+    A peer that is ready by then has only loaded it earlier, which is no reason to hand the group over.
+    """
+    is_recent = now_ns - group.configured_ns < state.lease.grace_ns
+    return is_recent and blocker in (Blocker.HOST_NOT_INSPECTED, Blocker.CHANGE_PENDING)
 
 
 def _has_lost_agent(group: Group, now_ns: int) -> bool:

@@ -24,6 +24,7 @@ pytestmark = pytest.mark.system
 
 ALT_ON, ALT_OFF = b"\x1b[?1049h", b"\x1b[?1049l"
 MOUSE_OFF = b"\x1b[?1003l"
+CLIPBOARD = b"\x1b]52;"
 
 
 def test_ctrl_z_suspends_and_fg_resumes() -> None:
@@ -106,8 +107,7 @@ def test_key_confirms_a_plan_only_after_the_terminal_has_displayed_it() -> None:
         terminal.type("s")
         wait_until_drawn(b"Apply")
         terminal.type("yy")
-        press_until("o", b"xiaofei.com local")
-        wait_until_drawn(b"xiaofei.com local")
+        press_until("c", CLIPBOARD)  # keys are handled in order, so the earlier ones have been dropped or applied
         assert b"Done after" not in terminal.out and b"Running" not in terminal.out
         press_until("y", b"Done after")
         terminal.until(b"Done after")

@@ -161,13 +161,23 @@ def test_broken_service_that_made_the_group_exclusive_can_be_removed(size: int, 
     assert len(c.hosts("web::a")) == 1
 
 
-def test_standby_that_loads_the_second_version_first_does_not_take_the_group() -> None:
-    c = Cluster(3, "ip0 web::a db::a")
-    c.omit("ip0 web::a", seconds=0)
+@pytest.mark.parametrize(
+    ("size", "old", "new", "epoch"),
+    [
+        (3, "ip0 web::a db::a", "ip0 web::a", 2),
+        (2, "ip0 web::a", "ip0 web::a db::a", 1),
+        (2, "ip0 web::a db::a", "ip1 web::a db::a", 1),
+        (2, "ip0", "ip0 | ip1 web::a", 1),
+    ],
+)
+def test_standby_that_loads_a_version_first_does_not_take_the_group(size: int, old: str, new: str, epoch: int) -> None:
+    c = Cluster(size, old)
+    c.omit(new, seconds=0)
     for _ in range(50):
-        if c.find_refusal("ip0 web::a"):
+        if c.find_refusal(new):
             c.world.run(0.05)
-    config = c.build("ip0 web::a")
+    config = c.build(new)
+    config = replace(config, overrides=bind_groups(c.config, config))
     hosts: set[str] = set()
     for machine in reversed(c.world.machines):
         machine.load_config(config)
@@ -175,7 +185,7 @@ def test_standby_that_loads_the_second_version_first_does_not_take_the_group() -
             c.world.run(0.05)
             hosts.update(c.hosts("web::a"))
     assert hosts == {"node1"}
-    assert c.state.groups["ip0"].ownership.epoch == 2, "no other node has owned it in between"
+    assert c.state.groups[config.groups[-1].name].ownership.epoch == epoch, "no other node has owned it in between"
 
 
 def test_failed_stop_refuses_the_move() -> None:

@@ -195,6 +195,7 @@ def test_running_group_is_not_moved_by_a_blocker_that_only_affects_starts(proble
     node.run(2000, node.heartbeat(epoch=4))
     assert placement(node) == ("node1", "") and node.group.phase is GroupPhase.RUNNING and "moving" not in node.codes
     idle = stopped_owner()
+    idle.group.configured_ns -= idle.engine.state.lease.grace_ns
     idle.group.environment = replace(idle.group.environment, problem=problem)
     idle.engine.state.overrides.put("run", "web", "", now_s=0)
     assert placement(idle) == ("node2", problem)
