@@ -3,7 +3,7 @@
     hooks:
       active: /usr/local/bin/promote --now
       standby: {run: /usr/local/bin/demote, timeout: 60, user: postgres}
-      fault: [logger web has failed, /usr/local/bin/page-oncall]
+      fault: [logger web has failed, /usr/local/bin/collect-logs]
 
 `commands` parses the command and the user.
 """

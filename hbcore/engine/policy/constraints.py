@@ -1,8 +1,8 @@
 """Colocation, ordering and anti-colocation constraints between groups (docs/decisions/0054).
 
-    runs_with:    The group runs on the same node as the other group, and waits until that group runs.
-    starts_after: The group starts once the other group runs on any node. It keeps running if that group stops later.
-    prefers_apart:   The group avoids the other group's node as long as another node can run it.
+    runs_with:     The group runs on the same node as the other group, and waits until that group runs.
+    starts_after:  The group starts once the other group runs on any node. It keeps running if that group stops later.
+    prefers_apart: The group avoids the other group's node as long as another node can run it.
 
 A group that is colocated with another is its "dependent". It counts as a part of its "primary", the group at the end
 of that chain, and so do its anti-colocations. Of two primaries that must stay apart, the one listed later in
