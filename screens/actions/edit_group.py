@@ -47,7 +47,7 @@ async def _open_editor(app: BaseApp, group: str, resource: str | None, *, at_che
 def remove_group(app: BaseApp) -> None:
     if (group := app.model.selected_group()) is not None:
         name = group.display_name
-        app.confirm(RemoveGroup(group=name), format_message("tui-wizard-delete", group=name), confirm_name=name)
+        app.confirm(RemoveGroup(group=name), format_message("tui-wizard-remove-group", group=name), confirm_name=name)
 
 
 def remove_resource(app: BaseApp) -> None:
@@ -60,7 +60,7 @@ def remove_resource(app: BaseApp) -> None:
 
 def find_removal_blocker(app: BaseApp) -> str | None:
     group = app.model.selected_group()
-    return format_message("tui-wizard-delete-instead") if group is not None and len(group.resources) == 1 else None
+    return format_message("tui-wizard-only-resource") if group is not None and len(group.resources) == 1 else None
 
 
 ACTIONS = (

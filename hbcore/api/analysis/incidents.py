@@ -39,6 +39,7 @@ from hbcore.api.analysis.health import (
 )
 from hbcore.api.analysis.node_losses import OFF_STATES, TAKEN_OVER, NodeLoss, find_node_losses, is_stop_failure
 from hbcore.api.analysis.outages import Outage, find_outages, format_downtime, prepare_events
+from hbcore.api.command_support import COMMAND_SUPPORT
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.events import ClusterEvent
@@ -50,7 +51,7 @@ from hbcore.messages.text_width import display_width
 MAX_TITLE_CELLS = 68  # leaves room for a prefix such as "CRITICAL: " in 80 columns
 NAME_LIMITS = (40, 20, 14, 10, 7)  # characters; names are cut further until the title fits
 MAX_LISTED_NAMES = 10  # outside of titles
-REPAIRED_RETENTION_S = 600.0  # a node that was fenced, or away in an outage, is reported this long after its return
+REPAIRED_RETENTION_S = 600.0  # how long a node that was fenced, or lost in an outage, is reported after its return
 SAME_FAULT_S = 5.0  # the nodes notice one fault within this time of each other
 FAILURES_COUNTED = "failures-counted"
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed")
@@ -1108,6 +1109,8 @@ class _Narrator:
             action = Action(verb=cause.verb, node=node)
         if action is not None:
             command = format_action(action, {group.name: group.display_name} if group else {})
+        elif cause.kind == "fence-device" and self._status.is_pacemaker:
+            command = COMMAND_SUPPORT["fence list"].alternative
         elif cause.command:
             command = shlex.join(["hbctl", *(word.format_map(args) for word in cause.command.split())])
         text = coded(f"step-{cause.step}", **args) if cause.step else find_remedy(lead.problem.coded)

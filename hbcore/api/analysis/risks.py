@@ -16,6 +16,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.command_support import COMMAND_SUPPORT
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, RiskAcceptance
 from hbcore.messages import CATALOG, format_message
@@ -92,7 +93,7 @@ class _Exposure(Struct, frozen=True):
 def list_risks(status: ClusterStatus) -> list[Risk]:
     """Return the risks in the current language, the resolved ones last. Accepting a risk does not change the order."""
     acceptances = {acceptance.risk: acceptance for acceptance in status.accepted_risks}
-    risks = [_build_risk(exposure, acceptances.pop(exposure.name, None)) for exposure in _find_exposures(status)]
+    risks = [_build_risk(item, acceptances.pop(item.name, None), status) for item in _find_exposures(status)]
     return risks + [
         Risk(name=name, state="resolved", title=_find_text("title", name) or name, acceptance=acceptance)
         for name, acceptance in acceptances.items()
@@ -162,7 +163,7 @@ def _list_gap_nodes(gap: Message, status: ClusterStatus) -> list[str]:
     return nodes.split(", ") if nodes else []
 
 
-def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None) -> Risk:
+def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: ClusterStatus) -> Risk:
     nodes = exposure.nodes or sorted({node for group in exposure.groups for node in group.prefer})
     uncovered = []
     if acceptance is not None:
@@ -172,12 +173,15 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None) -> Risk:
         if exposure.name == "paused-vm":  # a property of the machines; only data at stake calls for a new decision
             groups = [group for group in groups if group.exclusive]
         uncovered += [group.display_name for group in groups if group.name not in covered_groups]
+    fix = _find_text("fix", exposure.name)
+    if status.is_pacemaker and exposure.name in ("no-fencing", UNFENCED_NODE):
+        fix = format_message("risk-add-stonith", command=COMMAND_SUPPORT["fence add"].alternative)
     return Risk(
         name=exposure.name,
         state="open" if acceptance is None or uncovered else "accepted",
         title=_find_text("title", exposure.name) or first_sentence(exposure.explanation).rstrip("."),
         explanation=exposure.explanation,
-        fix=_find_text("fix", exposure.name),
+        fix=fix,
         gap=exposure.gap,
         nodes=nodes,
         groups=[group.name for group in exposure.groups],

@@ -217,7 +217,7 @@ MESSAGES: dict[str, str] = {
     "{local_node} will receive it within a minute; review it and try again.",
     "config-differs-on-peer": "Nothing was written: the configuration differs between {node} and {local_node}. "
     "Compare `hbctl config show` on both, then run `hbctl config apply --force` on the correct one.",
-    "review-deletes": "This deletes {groups} from the configuration.",
+    "review-deletes": "This removes {groups} from the configuration.",
     "review-stops": "{group} will be stopped first.",
     "forecast-failed": "cannot predict which groups this change stops, moves or starts: {reason}",
     "group-not-stopped": "The configuration is loaded, but {group} has not stopped (state: {state}). {reason}",

@@ -15,6 +15,9 @@ import pytest
 
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.risks import list_risks
+from hbcore.api.command_support import COMMAND_SUPPORT, PACEMAKER, is_supported
 from hbcore.api.requests.config import SetSetting
 from hbcore.api.requests.resource import DisableResource
 from hbcore.api.schema.actions import Action, PlannedEffect, SettleResult
@@ -201,6 +204,10 @@ def test_node_with_fencing_levels_needs_one_whose_devices_all_cover_it(
     )
     edit_cib(c, "</configuration>", f"<fencing-topology>{topology}</fencing-topology></configuration>")
     assert list_problems(c) == ({} if is_fenceable else {"pcmk-gap-node": "warning"})
+    status = c.read_status()
+    advice = [item.action.command for item in list_incidents(status)] + [risk.fix for risk in list_risks(status)]
+    refused = [command for command in COMMAND_SUPPORT if not is_supported(command, PACEMAKER)]
+    assert not [text for text in advice for command in refused if f"hbctl {command}" in text]
 
 
 @pytest.mark.slow
