@@ -172,6 +172,7 @@ def is_supported(command: str, engine: str) -> bool:
 
 
 def list_verbs(engine: str) -> list[str]:
+    """Return the values of `Action.verb` that a backend has."""
     return [verb for verb, command in VERB_COMMANDS.items() if is_supported(command, engine)]
 
 

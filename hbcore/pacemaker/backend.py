@@ -93,7 +93,6 @@ RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends withi
 ABILITIES = BackendCapabilities(
     engine=PACEMAKER,
     verbs=list_verbs(PACEMAKER),
-    scopes=["all"],
     queries=["fence-agents"],
     options=["prefer", "name", "note", "clone", "meta", *constraint_edit.RELATIONS],
 )

@@ -542,9 +542,8 @@ def _check_preconditions(action: Action, now: Observation) -> Message | None:
 def _check_restart(action: Action, group: GroupStatus, status: ClusterStatus) -> Message | None:
     """Refuse a restart whose stop cannot finish. crm_resource would keep the resource disabled while it waits."""
     nodes = {item.node for item in select_resources(action, group) if item.node}
-    if lost := [
-        node.name for node in status.nodes if node.name in nodes and node.state in ("unknown", "unclean", "fencing")
-    ]:
+    lost_states = ("unknown", "unclean", "fencing")
+    if lost := [node.name for node in status.nodes if node.name in nodes and node.state in lost_states]:
         return make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(lost))
     return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 

@@ -43,15 +43,14 @@ def render_active(
     if not conflicts:
         return []
     worst = conflicts[0]
-    tone = "alarm" if worst.severity == "critical" else "warn"
     short_names = formatting.build_short_names([view.node for view in views])
     more = f" +{len(conflicts) - 1}" if len(conflicts) > 1 else ""
     suffix = f"{more}  {formatting.format_duration(now - worst.since)}  {format_message('tui-banner-key')} "
     text = formatting.shorten_node_names(worst.text, short_names)
     max_width = width - cell_len(suffix) - 4
     text = text if cell_len(text) <= max_width else first_sentence(text)
-    lines = [_render_line(pad(truncate(text, max(2, max_width), glyphs), max_width) + suffix, tone, glyphs, width)]
-    if height >= TWO_LINE_MIN_HEIGHT and tone == "alarm":
+    lines = [_render_line(pad(truncate(text, max(2, max_width), glyphs), max_width) + suffix, "alarm", glyphs, width)]
+    if height >= TWO_LINE_MIN_HEIGHT:
         acknowledged = []
         if (ack := find_acknowledgment(worst, [view.status for view in views])) is not None:
             acknowledged.append(format_message("tui-banner-acknowledged", by=ack.by))
@@ -61,7 +60,7 @@ def render_active(
             )
             if cell_len(text) <= width - 4:
                 break
-        lines.append(_render_line(text, tone, glyphs, width))
+        lines.append(_render_line(text, "alarm", glyphs, width))
     return lines
 
 

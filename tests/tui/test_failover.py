@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded
-from tests.support.tui.memory_cluster import get_connection
 from tests.support.tui.pilot import NARROW, running_tui
 from tests.support.tui.shop import lose_first_node, shop_status
 
@@ -51,10 +50,6 @@ async def test_only_the_selected_incident_is_acknowledged() -> None:
     other = replace(status.alarms[0], code="alarm-disk", subject="node3", text="disk is full", node="node3")
     nodes = [*status.nodes[:2], replace(status.nodes[2], alarms=[other])]
     async with running_tui(NARROW, replace(status, nodes=nodes)) as tui:
-        if (capabilities := tui.app.model.source.capabilities) is not None:
-            get_connection(tui.app.model).capabilities = replace(
-                capabilities, verbs=[*capabilities.verbs, "acknowledge"]
-            )
         await tui.press("!")
         await tui.click("node3 cannot write")
         await tui.shows("disk is full")

@@ -260,13 +260,18 @@ async def _build_change(edit: CibEdit) -> CibChange:
     changes = list_changes(undo.read_settings(now), undo.predict_settings(now, after, effects))
     record = UndoRecord(changes, undo.compute_config_digest(before), undo.compute_config_digest(after))
     undo_id = encode_record(record, CONFIG_PREFIX)
-    remaining = meta.index_resources(after)
-    old_groups = groups.map_resources_to_groups(before)
-    kept = {name for resource, name in old_groups.items() if resource in remaining or name in remaining}
-    deletes = sorted(set(old_groups.values()) - kept)
+    deletes = _list_removed_groups(before, after)
     return CibChange(
         group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id, deletes
     )
+
+
+def _list_removed_groups(before: Element, after: Element) -> list[str]:
+    """Return the groups of which neither the ID nor a resource remains. A renamed group is not among them."""
+    remaining = meta.index_resources(after)
+    old_groups = groups.map_resources_to_groups(before)
+    kept = {name for resource, name in old_groups.items() if resource in remaining or name in remaining}
+    return sorted(set(old_groups.values()) - kept)
 
 
 def _check_isolated_change(changed_sections: Set[str], node: str) -> ConfigFinding:

@@ -102,11 +102,9 @@ def find_mistyped_fstypes(config: ClusterConfig) -> tuple[Problem, ...]:
     """Warn about types that resemble a known one. Only a node can tell whether it supports any other type."""
     findings = ProblemReport("haresources")
     for mount in iter_mounts(config.groups):
-        if (
-            mount.fstype
-            and mount.fstype not in KNOWN_FSTYPES
-            and (closest := find_closest(mount.fstype, KNOWN_FSTYPES))
-        ):
+        if not mount.fstype or mount.fstype in KNOWN_FSTYPES:
+            continue
+        if closest := find_closest(mount.fstype, KNOWN_FSTYPES):
             findings.warning(mount.group.location.line, "mount-fstype-near", kind=mount.fstype, closest=closest)
     return findings.finish()
 

@@ -72,9 +72,9 @@ def plan_pacemaker_edit(request: EditGroup, context: AdminContext) -> ChangePlan
 
 @plan_pacemaker_change.register
 def plan_pacemaker_remove(request: RemoveGroup, context: AdminContext) -> ChangePlan:
-    def delete(draft: CibDraft) -> str:
+    def remove(draft: CibDraft) -> str:
         with ignore_unknown(draft.notes, "CIB"):
             groups.delete(draft.cib, cib_editor.find_group(draft, request.group))
         return ""
 
-    return plan_cib_change(context, delete)
+    return plan_cib_change(context, remove)

@@ -355,7 +355,8 @@ def _choose_all_fail(unit: FailoverUnit, weights: Mapping[CheckDef, int], report
     if unit.notify_scripts or any(instance.notify_scripts for instance in unit.instances):
         used = "FAULT" if all_fail is AllFail.STOP else "BACKUP"
         for check, weight in weights.items():
-            if (state := "BACKUP" if weight else "FAULT") != used:
+            state = "BACKUP" if weight else "FAULT"
+            if state != used:
                 report.warning(unit.location, "import-check-state", name=check.name, state=state, other=used)
     return all_fail
 

@@ -17,7 +17,7 @@ from hbcore.api.schema.events import ClusterEvent, HistoryRecord
 from hbcore.api.schema.status import ClusterStatus
 
 MAX_RECENT_EVENTS = 1000  # from memory: the last ones may not be on disk yet, or the disk may be full
-MAX_EARLIER_SEGMENTS = 8  # that are searched for the beginning of an outage
+MAX_EARLIER_SEGMENTS = 8  # how far back to search for the beginning of an outage
 CLOCK_TOLERANCE_S = 2.0  # smaller offsets are ignored
 
 

@@ -59,6 +59,7 @@ def is_pacemaker_host() -> bool:
 
 
 def is_pacemaker_running() -> bool:
+    """True if one of Pacemaker's sockets exists on this host."""
     return any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in _list_unix_sockets())
 
 

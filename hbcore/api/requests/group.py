@@ -117,7 +117,7 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
 
 
 class RemoveGroup(ChangeRequest, frozen=True, kw_only=True):
-    """Stop a group and delete it, along with the constraints that refer to it.
+    """Stop a group and remove it, along with the constraints that refer to it.
 
     Attributes:
         group: The group.

@@ -22,14 +22,12 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
         verbs: The supported values of `Action.verb`.
         queries: The supported optional queries: the methods "full-status", "output", "checks", "directors" and
             "history", and "fence-agents" for `AgentsParams.fencing`.
-        scopes: The supported values of `Action.scope`.
         options: The options of `hbctl group add` that a form should offer as fields.
     """
 
     engine: str
     verbs: list[str]
     queries: list[str] = []
-    scopes: list[str] = msgspec.field(default_factory=lambda: ["all", "local", "foreign", "failback"])
     options: list[str] = msgspec.field(default_factory=lambda: ["prefer", "name", "note"])
 
 

@@ -17,7 +17,7 @@
         checks: [proxy]                      # a node is eligible only while these pass
         prefer: [node4, node2]               # takeover order after the node named in haresources
         runs_with: web                       # run on the same node as this group
-        prefers_apart: mail                     # run on a different node than this group, if there is one
+        prefers_apart: mail                  # run on a different node than this group, if there is one
         starts_after: ldap                   # start once this group is running
         hooks: {active: /usr/local/bin/promote}   # see hooks.py
         resources:                           # the policy of each resource

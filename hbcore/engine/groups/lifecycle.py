@@ -1121,7 +1121,7 @@ class GroupLifecycle:
             self._record_stopped(now_ns, entry)
             return
         entry.failures += 1
-        # If the resource that stops first has failed to, the outage has not begun yet.
+        # The last resource stops first. If that stop fails, the outage has not begun yet.
         last = self.resources[-1].resource.name
         self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail, last=last)
         has_exited = event.outcome is OperationOutcome.FAILED  # as opposed to a timeout
