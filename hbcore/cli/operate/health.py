@@ -119,7 +119,7 @@ def _summarize_incident(incident: Incident) -> str:
     """Return the title, the most telling detail, and the next action with its command."""
     step = incident.action
     title = incident.title.text
-    if incident.details and incident.details[0].text != step.text.text:
+    if incident.details and incident.details[0].text not in (step.text.text, incident.cause.text):
         title += f" ({incident.details[0].text.rstrip('.')})"
     text = format_message("health-incident", title=title, step=step.text.text)
     return f"{text} ({step.command})" if step.command and step.command not in text else text
