@@ -89,7 +89,7 @@ def settle(pair: ObservedPair, owners: list[str], min_calls: int) -> Observation
 
 
 def run_steps(pair: ObservedPair, case: Case, expected: Mapping[Step, Observation]) -> dict[Step, Observation]:
-    """Return what each step leads to. `expected` only says how many calls to wait for, and may be empty."""
+    """Return what each step leads to. Unless `expected` is empty, each step must agree with it."""
     observations = {}
     for step, numbers in zip(Step, case.owners.split(), strict=True):
         min_calls = sum(map(len, expected[step].calls.values())) if expected else 0
@@ -97,6 +97,8 @@ def run_steps(pair: ObservedPair, case: Case, expected: Mapping[Step, Observatio
         pair.perform(step)
         observations[step] = settle(pair, [f"node{number}" for number in numbers], min_calls)
         print(f"{step.name} ({time.monotonic() - started:.0f} s): {observations[step]}")
+        if expected:
+            assert observations[step] == expected[step], step  # the nodes still have their logs of this step
     return observations
 
 
@@ -181,7 +183,7 @@ def test_imported_configuration_behaves_as_under_keepalived(case: Case, tmp_path
     sources = [f"{node}={tmp_path}/{node}.conf" for node in NODES]
     hbctl = [sys.executable, "-m", "hbcore.cli.hbctl"]
     subprocess.run([*hbctl, "config", "import", "keepalived", *sources, "--output", tmp_path], check=True, cwd=ROOT)
-    assert run_proxies(HBCORED, tmp_path, case, expected) == expected
+    run_proxies(HBCORED, tmp_path, case, expected)
 
 
 # -- heartbeat ---------------------------------------------------------------------------------------------------------
@@ -239,4 +241,4 @@ def test_unchanged_configuration_behaves_as_under_heartbeat(case: Case, tmp_path
     expected[Step.FAILED_CHECK].calls["node1"] += [f"{case.service} stop (redundant)", f"{case.service} start"]
 
     with boot_pair(HBCORED, tmp_path, case.service) as pair:
-        assert run_steps(pair, case, expected) == expected
+        run_steps(pair, case, expected)
