@@ -140,6 +140,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         local_groups: The groups that hbcored has on this node, in any state.
         enabled_at_boot: Whether hbcored is enabled at boot; always True without systemd.
         alarms: The codes of hbcored's alarms.
+        critical_incidents: The titles of the critical incidents that hbcored sees.
         files: The digests of the configuration files.
         unknown_owners: The unknown owners of files in the groups' file systems.
         audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
@@ -169,6 +170,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     local_groups: BoundedTextList = []
     enabled_at_boot: bool = True
     alarms: Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)] = []
+    critical_incidents: BoundedTextList = []
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
     unknown_owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False

@@ -103,7 +103,7 @@ def pad_explanation(lines: list[Cell], height: int, glyphs: Glyphs, width: int) 
 def render_explanation(
     incident: Incident, hints: Sequence[tuple[str, str]], status: ClusterStatus, glyphs: Glyphs, width: int, height: int
 ) -> list[Cell]:
-    """Return at most `height` lines with the next action, its keys and, if there is room, the impact.
+    """Return at most `height` lines with the impact, the next action and its keys. `height` is at least 2.
 
     The alarms page has whatever does not fit. `hints` has the key and label of each action for the incident.
     """
@@ -113,8 +113,9 @@ def render_explanation(
         text = formatting.shorten_node_names(text, short_names)
         return wrap_runs(((f" {format_message(label_code)} ", "muted"), (text, "text")), max(20, width - 1))
 
-    advice = _limit_lines(wrap("incident-label-next", incident.action.text.text), height, glyphs)
     impact = wrap("incident-label-impact", incident.further_impact.text) if incident.further_impact else []
+    advice_height = height - 1 if impact else height
+    advice = _limit_lines(wrap("incident-label-next", incident.action.text.text), advice_height, glyphs)
     keys = _render_keys(hints, width // 2, glyphs)
     impact = _limit_lines(impact, height - len(advice), glyphs)
     lines = [*impact, *advice]
@@ -128,6 +129,9 @@ def render_explanation(
     if len(lines) < height:
         return [*lines, justify((), keys, width)]
     if impact:
+        if room < width // 2:  # long labels must not displace the impact
+            keys = _render_keys(hints, width // 2 // len(hints) - len(" k  "), glyphs)
+            room = width - line_width(keys) - 1
         (shortened,) = _limit_lines(wrap_runs(impact[-1], max(20, room - 1)), 1, glyphs)
         return [*impact[:-1], justify(shortened, keys, width), *advice]
     # The end of the advice may be a condition, as in "only if they are off", so the keys give way to it.

@@ -18,6 +18,7 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check import drbd, preflight
 from hbcore.admin.firewall import list_required_packets
 from hbcore.agents.lookup import list_service_names, list_similar_units
+from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.client.public import ControlError
 from hbcore.api.node_facts import (
     MAX_ITEMS,
@@ -106,6 +107,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     except OSError:
         unchecked.append("systemd")
     alarms = status.alarms if status else []
+    incidents = list_incidents(status) if status else []
     base_facts = NodeFacts(
         node=node,
         uname=uname,
@@ -125,6 +127,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         if status
         else [],
         alarms=[alarm.code for alarm in alarms][:MAX_ITEMS],
+        critical_incidents=[str(item.title.text) for item in incidents if item.state == "critical"][:MAX_ITEMS],
         audited=is_netfilter_audited(root, set(processes.values())),
         links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
         if status

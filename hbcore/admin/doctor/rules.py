@@ -190,7 +190,9 @@ def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
         yield DoctorFinding(facts.node, severity, "dr-daemon-stopped", "fix-daemon-stopped")
     elif not facts.enabled_at_boot:
         yield _make_warning(facts, "daemon-not-enabled", "daemon-not-enabled")
-    if facts.alarms:
+    for title in facts.critical_incidents:
+        yield _make_error(facts, "critical", "alarms", title=title)
+    if facts.alarms and not facts.critical_incidents:
         yield _make_warning(facts, "alarms", "alarms")
 
 

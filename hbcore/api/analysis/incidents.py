@@ -660,6 +660,8 @@ class _Narrator:
             cause, title = self._fit_title(story.cause, effect)
             is_effect_in_title = title != cause
         further_impact = impact[1:] if is_effect_in_title else impact
+        # The end of a line may be cut off, so a risk to the data goes first.
+        further_impact = sorted(further_impact, key=lambda clause: _get_nested_code(clause) != "impact-data")
         if self._draft.is_repaired and effect is not None and not is_effect_in_title:  # the downtime matters more
             title, _ = self._fit_title(effect, None)
             further_impact = [cause]
@@ -668,7 +670,7 @@ class _Narrator:
         times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         actions = [story.action]
-        if (restoration := self._advise_on_override(story)) is not None:
+        if (restoration := self._advise_on_override(story) or self._advise_on_missed_shutdown()) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
         return Incident(
             key=self._draft.key,
@@ -749,6 +751,16 @@ class _Narrator:
                 text = coded("step-with-origin", step=text, origin=origin)
         command = format_action(action, self._status.display_names)
         return replace(story.action, text=_to_message(text), command=command, action=action)
+
+    def _advise_on_missed_shutdown(self) -> NextAction | None:
+        """Return how to release the votes for an owner that has shut down, if one of the groups needs them."""
+        groups = (self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES)
+        for reason in chain.from_iterable(group.reasons for group in groups):
+            if reason.code == "why-shutdown-missed":
+                node = _get_name(reason.coded, "node")
+                action = Action(verb="fence", node=node, confirm_off=True)
+                return self._advise("start-or-confirm", action=action, node=node)
+        return None
 
     def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
         """Return the actions after the first, and the alarms' remedies that none of the actions repeats."""

@@ -14,6 +14,7 @@ from hbcore.cli.changes import run_change, run_query
 from hbcore.cli.command import Invocation, argument, command, edit_options, timeout_option
 from hbcore.cli.operate.actions import run_action
 from hbcore.cli.output import print_notice
+from hbcore.cli.undo_hint import format_undo_command
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_duration
 
@@ -41,7 +42,8 @@ def _offer_last_command(invocation: Invocation) -> str:
     if last is None:
         raise ControlError("undo-nothing")
     if last.destination != format_destination(invocation.target, invocation.config):
-        raise ControlError("undo-elsewhere", command=last.command, undo=f"hbctl undo {last.destination}".strip())
+        undo_command = f"{format_undo_command()} {last.destination}".strip()
+        raise ControlError("undo-elsewhere", command=last.command, undo=undo_command)
     if not _is_same_cluster(invocation, last):
         raise ControlError("undo-other-cluster", command=last.command)
     age = format_duration(max(0.0, time.time() - last.at))

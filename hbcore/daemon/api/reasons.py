@@ -14,7 +14,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.membership import off
+from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
@@ -202,12 +202,34 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     for primary in dependents.list_primaries(state, group):
         if primary.configured.has_disabled_service and state.is_enabled(group.name):
             return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
+    if not location:
+        pending += _explain_missed_shutdown(state, group, now_ns)
     if not group.is_owner:
         return [*explain(_list_standby_codes(state, group, location, now_ns)), *pending, *pin]
     reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
     return reasons
+
+
+def _explain_missed_shutdown(state: EngineState, group: Group, now_ns: int) -> list[Message]:
+    """Return the message that no owner can be elected, because peers still vote for one that has shut down."""
+    if not group.exclusive or not state.uses_majority or not state.is_enabled(group.name):
+        return []
+    spare_votes = quorum.count_voters(state, now_ns) - state.majority
+    for owner in state.server_peers:
+        if owner.state(now_ns) is PeerState.LEFT and not state.is_being_fenced(owner.name):
+            voters = _list_voters(state, group, owner.name, now_ns)
+            if 0 <= spare_votes < len(voters):
+                return [make_message("why-shutdown-missed", node=owner.name, voters=abbreviate_names(voters))]
+    return []
+
+
+def _list_voters(state: EngineState, group: Group, node: str, now_ns: int) -> list[str]:
+    """Return the live peers that vote for `node` as the group's owner."""
+    live = state.live_peers(now_ns)
+    vote = state.encode_vote(node)
+    return [name for name, report in state.peer_reports(group).items() if name in live and report.vote == vote]
 
 
 def _explain_awaited_dependents(state: EngineState, group: Group) -> list[Message]:
@@ -249,10 +271,28 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     # No node is fenced for a group whose takeover has to wait.
     if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS, "fencing", "grace-period"):
         return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
+    if code in ("fencing", "grace-period"):
+        code = _find_fencing_obstacle(state, group, now_ns) or code
     is_unproven = code in ("vip-answers", "host-answers", "waits-for-fencing")
     if is_unproven and any(has_left_blocked(state, peer, group, now_ns) for peer in state.peers.values()):
         return "left-blocked"
     return code
+
+
+def _find_fencing_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why no node is going to fence the group's lost owner, or "". Only one that could run the group does."""
+    owner = group.election.vote if state.uses_majority else state.peer.name
+    if state.is_being_fenced(owner):
+        return ""
+    live = {state.node_name, *state.live_peers(now_ns)}
+    survivors = [node for node in group.definition.prefer if node in live and node != owner]
+    if survivors and all(map(state.is_standby, survivors)):
+        return "fencing-awaits-online"
+    if state.uses_majority and state.node_name not in survivors:
+        has_accounted = any(report.located for node, report in state.peer_reports(group).items() if node in survivors)
+        if has_accounted and set(survivors).isdisjoint(_list_voters(state, group, owner, now_ns)):
+            return "waits-for-fencing"  # the servers saw a shutdown that this node has missed
+    return ""
 
 
 def has_left_blocked(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

@@ -46,6 +46,7 @@ MESSAGES: dict[str, str] = {
     "{peer_macs}",
     "dr-daemon-stopped": "hbcored is not running, so this node cannot monitor or take over services",
     "dr-daemon-not-enabled": "hbcored is not enabled at boot, so this node will not rejoin after a reboot",
+    "dr-critical": "critical incident: {title}",
     "dr-alarms": "hbcored has alarms",
     "dr-config-differs": "{name} differs from the copy on {node}: after a failover, a service may use different "
     "settings or fail to start",

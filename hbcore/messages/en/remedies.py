@@ -49,7 +49,7 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-unit-ungated": "Run `systemctl cat {unit}` on {node}, remove any empty Assert line after the gate, "
     "and run `systemctl daemon-reload`",
     "remedy-alarm-unit-unusable": "See `systemctl status {unit}` on {node}",
-    "remedy-alarm-alert-delivery": "Repair or remove the recipient. Delivery is retried at least every five minutes",
+    "remedy-alarm-alert-delivery": "Repair or remove the recipient. Delivery is retried automatically",
     # Links and ping nodes
     "remedy-alarm-carrier": "Check the cable and the switch port of {device} on {node}",
     "remedy-alarm-interface-missing": "Create {device} on {node}, or correct its name in the configuration",

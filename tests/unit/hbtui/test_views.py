@@ -346,6 +346,18 @@ def test_headline_has_the_longest_title_uncut_in_80_columns_and_counts_the_rest(
     assert (title.text in line) == (width >= 80)
 
 
+def test_long_advice_and_keys_leave_room_for_the_impact() -> None:
+    status = lose_first_node(shop_status())
+    worst = list_incidents(status)[0]
+    impact = msgspec.structs.replace(worst.impact, text="data may be corrupted")
+    action = msgspec.structs.replace(worst.action, text=msgspec.structs.replace(impact, text="advice " * 18))
+    incident = msgspec.structs.replace(worst, further_impact=impact, action=action)
+    hints = [("i", "Events"), ("f", "label " * 9)]
+    first, second = map(join, headline.render_explanation(incident, hints, status, UNICODE, 80, 2))
+    assert impact.text in first and " f " in first and second.endswith(UNICODE.ellipsis)
+    assert max(cell_len(first), cell_len(second)) <= 80
+
+
 # -- plan progress -----------------------------------------------------------------------------------------------------
 
 

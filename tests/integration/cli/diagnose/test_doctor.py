@@ -281,6 +281,12 @@ def test_daemon_alarms_become_one_finding() -> None:
     assert [finding.code for finding in diagnose_node(facts)] == ["dr-alarms"]
 
 
+@pytest.mark.parametrize("alarms", [[], ["alarm-link"]])
+def test_each_critical_incident_is_an_error(alarms: list[str]) -> None:
+    facts = with_changes(HEALTHY, alarms=alarms, critical_incidents=["web is down", "db is blocked"])
+    assert [(item.code, item.severity) for item in diagnose_node(facts)] == [("dr-critical", Severity.ERROR)] * 2
+
+
 def test_stopped_daemon_is_only_a_note_before_the_first_start() -> None:
     (finding,) = diagnose_node(with_changes(HEALTHY, daemon_running=False), with_changes(PEER, daemon_running=False))
     assert finding.code == "dr-daemon-stopped" and not has_problems([finding])

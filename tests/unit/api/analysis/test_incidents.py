@@ -452,6 +452,44 @@ def test_standby_is_lifted_first_after_the_owner_is_lost() -> None:
     assert cluster.list_incidents(1)[0].action.action == Action(verb="online", node="node2")
 
 
+def list_reason_codes(machine: SimMachine) -> list[str]:
+    status = status_of(machine)
+    assert status is not None
+    return [reason.code for reason in status.groups[0].reasons]
+
+
+@pytest.mark.parametrize("witnesses", [0, 1])
+def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
+    config = build_cluster(2 + witnesses, witnesses=witnesses, exclusive_groups=1)
+    cluster = Cluster(with_ping_node(with_fence_devices(config)))
+    owner, *survivors = cluster.sim.machines
+    assert survivors[0].run_command("standby", "node2") == ""
+    cluster.sim.run(1)
+    owner.power_off()
+    cluster.sim.run(8)
+    for machine in survivors:
+        assert list_reason_codes(machine) == ["why-fencing-awaits-online"]
+    assert survivors[0].run_command("online", "node2") == ""
+    cluster.sim.run(8)
+    assert [(item.kind, item.state) for item in cluster.list_incidents(1)] == [("node-fenced", "warning")]
+
+
+def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
+    cluster = Cluster(with_ping_node(with_fence_devices(build_cluster(3, witnesses=1, exclusive_groups=1))))
+    owner, server, witness = cluster.sim.machines
+    cluster.sim.network.firewalled.add(witness.index)
+    cluster.sim.run(1)
+    owner.request_shutdown()
+    cluster.sim.run(3)
+    cluster.sim.network.firewalled.clear()
+    cluster.sim.run(6)
+    for machine in (server, witness):
+        assert cluster.list_incidents(machine.index)[0].action.action == confirm_off("node1")
+    assert server.run_command("confirm-off", "node1") == ""
+    cluster.sim.run(3)
+    assert {item.state for item in cluster.list_incidents(1)} == {"warning"}
+
+
 def test_standby_is_not_lifted_first_after_a_failed_stop() -> None:
     cluster = Cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
     owner, standby = cluster.sim.machines
