@@ -29,6 +29,8 @@ _SUMMARY_SCAN_CHARS = 4096  # how much of the end of the output a summary is tak
 _EXIT_REASON = re.compile(r"^ocf-exit-reason:(.+)", re.M)  # an OCF agent's error message; the last one counts
 # A log line's timestamp, with nginx's level and process ID. They would push the error out of a table's row.
 _LOG_PREFIX = re.compile(r"^\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:\d\d\S* (UTC )?(\[\w+\] \d+#\d+: )?", re.M)
+# The frames of a Python traceback, which precede the error.
+_TRACEBACK = re.compile(r"^Traceback \(most recent call last\):\n(  .*\n)+", re.M)
 _ESCAPES = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)?|.)")
 
 MAX_STORE_BYTES = 16 << 20  # the total size of an `OutputStore`
@@ -51,7 +53,8 @@ def summarize_output(text: str, max_chars: int = 300) -> str:
     text = KNOWN_SECRETS.mask(text)  # before a secret can be cut
     if reasons := _EXIT_REASON.findall(text):
         text = reasons[-1]
-    lines = _LOG_PREFIX.sub("", text[-_SUMMARY_SCAN_CHARS:]).splitlines()
+    text = _TRACEBACK.sub("", text[-_SUMMARY_SCAN_CHARS:])
+    lines = _LOG_PREFIX.sub("", text).splitlines()
     parts = list(dict.fromkeys(part.strip() for part in lines if part.strip()))
     line = " | ".join(parts)
     while len(line) > max_chars and len(parts) > 1:  # drop whole lines before cutting into the last one

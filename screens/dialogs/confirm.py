@@ -312,7 +312,7 @@ class ConfirmDialog(ModalScreen[bool]):
         if self.sent_at is None and self.operation.is_target_replaced:
             self.operation.preview = None
             self.refresh_preview(((format_message("tui-plan-other-node", node=self.model.source.name), "warn"),))
-        elif self.failure is None and (self.sent_at is not None or self.level >= COUNTDOWN_LEVEL):
+        elif self.sent_at is not None or self.level >= COUNTDOWN_LEVEL:  # other steps go on after one has failed
             self.paint()
 
     # -- Painting ------------------------------------------------------------------------------------------------------

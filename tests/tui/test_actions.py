@@ -164,6 +164,9 @@ async def test_failed_command_is_undone_from_its_dialog(monkeypatch: pytest.Monk
         await tui.select(NODE1_ROW)
         await tui.press("s", "y")
         await tui.shows("u Undo", "Esc Close")
+        for state, mark in (("starting", "✖"), ("started", "✔")):
+            tui.cluster.set_group(GROUP, node=NODE2, state=state)
+            await tui.shows(f"{mark} move")
         await tui.press("u")
         await tui.shows("y Apply")
         await tui.press("y")

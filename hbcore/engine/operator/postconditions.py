@@ -93,6 +93,8 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
             pending.done_ns = now_ns
         elif any(unmet.final for unmet in pending.unmet):
             pending.failed_ns = now_ns
+            # The other groups go on starting, so they are no part of the failure.
+            pending.unmet = [unmet for unmet in pending.unmet if unmet.code != "not-started-on-node"]
 
 
 def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:

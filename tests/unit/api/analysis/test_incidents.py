@@ -485,7 +485,7 @@ def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
     cluster.sim.run(6)
     for machine in (server, witness):
         assert cluster.list_incidents(machine.index)[0].action.action == confirm_off("node1")
-    assert server.run_command("confirm-off", "node1") == ""
+    assert server.run_command("fence", "node1") == ""
     cluster.sim.run(3)
     assert {item.state for item in cluster.list_incidents(1)} == {"warning"}
 

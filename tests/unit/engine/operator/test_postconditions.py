@@ -154,6 +154,15 @@ def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[st
     assert result(command) == expected
 
 
+def test_failure_does_not_blame_a_group_that_is_still_starting() -> None:
+    sim = two_groups(preferred=A)
+    sim.nodes[1].fails = {"start httpd"}
+    sim.nodes[1].status_ns = SECOND
+    command = execute(sim.world.machines[0], "standby", A)
+    sim.run(5)
+    assert [unmet.code for unmet in command.unmet] == ["start-failed-on-node"]
+
+
 def test_cleanup_fails_if_the_planned_failback_fails() -> None:
     sim = sim_in_state("web fails on node1")
     command = execute(sim.world.machines[1], "cleanup", group="web")

@@ -1,0 +1,10 @@
+"""Test the summary of a script's output."""
+
+from __future__ import annotations
+
+from hbcore.agents.output import summarize_output
+
+
+def test_summary_of_a_traceback_is_its_error() -> None:
+    frames = 'Traceback (most recent call last):\n  File "server", line 2, in main\n    bind()\n    ^^^^^^\n'
+    assert summarize_output(f"{frames}OSError: in use\n") == "OSError: in use"
