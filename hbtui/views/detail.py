@@ -357,6 +357,6 @@ def render_event(event: ClusterEvent, view: ViewContext) -> Lines:
         lines.append(labeled_line("by", (actor.name or "?", "calm"), (f"   {', '.join(parts)}", "text")))
         if actor.reason:
             lines.append(labeled_line("reason", (actor.reason, "text")))
-    else:
+    elif event.kind != "config":  # the text of such an event names its author, if that is known
         lines.append(labeled_line("by", (format_message("tui-by-cluster"), "muted")))
     return lines

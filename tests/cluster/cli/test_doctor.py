@@ -124,6 +124,7 @@ def test_healthy_cluster_has_no_findings(c: Cluster) -> None:
 @pytest.mark.needs("nft", "getent")
 def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
     host = HOST["node2"]
+    until(lambda: "why-vip-answers" in alarms(broken, "node2"), 20)
     code, findings = doctor(broken, "node2")
     assert code == 1
     fixes = {
@@ -132,7 +133,7 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
         "service-running": "stop apache2",
         "manager-running": "systemctl disable --now keepalived",
         "port-blocked": "hbctl system firewall",
-        "alarms": "hbctl status",
+        "critical": "hbctl status",
     }
     assert {key for key in findings if not key[1].startswith("script-missing")} == {(host, name) for name in fixes}
     for name, fix in fixes.items():

@@ -278,6 +278,8 @@ def test_every_row_has_a_unique_key_and_a_detail_page(status: ClusterStatus) -> 
     for row in rows:
         assert len(detail.render_page(status, cluster.log, row.key, view, 5)) >= 3, row.key
     assert len(detail.render_detail(status, [], "group:gone", view)) == 1
+    change = ClusterEvent(id=1, at=1.0, node=NODE1, code="config-applied", kind="config", text="applied by alice")
+    assert not any(join(line).split()[:1] == ["by"] for line in detail.render_event(change, view))
 
 
 def test_pacemaker_groups_and_clone_instances_have_the_events_of_their_resources() -> None:
