@@ -154,7 +154,8 @@ def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
     unique: dict[tuple[object, ...], DoctorFinding] = {}
     for finding in findings:
         unique.setdefault((finding.node, finding.code, finding.text, tuple(finding.args.items())), finding)
-    return sorted(unique.values(), key=lambda finding: severities.index(finding.severity))
+    # An incident may only be a symptom of the other errors.
+    return sorted(unique.values(), key=lambda item: (severities.index(item.severity), item.code == "dr-critical"))
 
 
 def has_problems(findings: Iterable[DoctorFinding]) -> bool:
