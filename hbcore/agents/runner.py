@@ -436,6 +436,18 @@ class ResourceRunner:
             return ResolvedAgent(AgentClass.SYSTEMD, NO_UNIT_FILE, name=resource.kind)
         return agent
 
+    async def _run_director_without_file(
+        self, agent: MissingAgent, operation: str, timeout_s: float
+    ) -> OperationResult | None:
+        """Stop a load balancer whose file is gone, or report that it still runs. Return None in any other case.
+
+        One version can remove both the resource and its file, and the process keeps balancing until it is stopped.
+        """
+        if agent.code != "director-file-missing" or operation == "start" or self._run_director is None:
+            return None
+        result = await self._run_director(Path(agent.path), operation, timeout_s)
+        return result if result[0] in (OperationOutcome.OK, OperationOutcome.RUNNING) else None
+
     async def _run_agent(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation
     ) -> tuple[OperationResult, ScriptResult | None]:
@@ -452,6 +464,8 @@ class ResourceRunner:
                 return (error_outcome, UNREADABLE, args), None
             if stopped := await self._confirm_uninstalled_unit(request):
                 return stopped, None
+            if result := await self._run_director_without_file(agent, operation, timeout_s):
+                return result, None
             outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
             return (outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:

@@ -85,6 +85,8 @@ class LvsConfigWatcher:
                 return
             if self.config is None:  # a new process must balance even if the file is invalid or missing
                 self._accept(config, problems)
+        elif self._store and self.config is not None and not self.file.exists():
+            return  # a version has removed the load balancer with its file, so this process is about to end
         self._accept(*load.load(self.file.parent, self.file.name))
 
     def _accept(self, config: DirectorConfig, problems: tuple[Problem, ...]) -> None:

@@ -254,7 +254,6 @@ def _build_argument_fields(resource: WizardResource, catalog: ResourceCatalog) -
             return [
                 FormField(SERVERS_KEY, "Real servers", example="10.0.0.11, 10.0.0.12", required=True,
                           help="As ADDRESS or ADDRESS:PORT. The default port is 80."),
-                FormField("arg.file", "File", required=True, help="The load balancer's configuration file."),
             ]  # fmt: skip
         case "service":
             return [

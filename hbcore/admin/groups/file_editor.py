@@ -7,7 +7,7 @@ files that have errors. `hbcore.config.edit.group_edit` changes the text.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -57,6 +57,8 @@ CONSTRAINT_KEYS = {
     "prefers-apart": "prefers_apart",
     "starts-after": "starts_after",
 }
+# The spellings of the load balancer whose file is part of the shared configuration.
+BALANCER_SPECS = frozenset((LDIRECTORD, f"{LDIRECTORD}::{LDIRECTORD_CF}"))
 
 
 class GroupFileEditor:
@@ -74,7 +76,7 @@ class GroupFileEditor:
         self._context = context
         self._before = context.read_files()
         self._original = GroupFiles(decode_file(self._before, "haresources"), decode_file(self._before, "hbcore.yaml"))
-        self._other_files: dict[str, bytes] = {}
+        self._other_files: dict[str, bytes | None] = {}  # None deletes a file
         self.files = self._original
         self.notes: list[ConfigFinding] = []
         self._require_valid_files()
@@ -323,8 +325,11 @@ class GroupFileEditor:
         references = [constraint for constraint in self.list_constraints() if constraint.other == name]
         for constraint in references:
             self.remove_constraint(constraint)
+        had_balancer = _has_balancer(self.list_groups()[group])
         with _refuse_unsafe_edit():
             self.files = group_edit.delete(self.files, group, keep_comments=keep_comments)
+        if had_balancer and not any(map(_has_balancer, self.list_groups())):
+            self._other_files[LDIRECTORD_CF] = None  # the next load balancer would inherit its services
 
     def _list_nodes(self) -> list[str]:
         return [node.word for node in ha_cf.parse((self._before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
@@ -336,13 +341,34 @@ class GroupFileEditor:
         """Add a virtual service to ldirectord.cf, on the group's first address, preferring IPv4."""
         addresses = [spec.partition("/")[0] for spec in specs if address.looks_like_ipv4(spec)]
         addresses += [spec.partition("/")[0] for spec in specs if address.looks_like_ipv6(spec)]
-        if not addresses or not any(spec.partition("::")[0] == LDIRECTORD for spec in specs):
+        if not addresses or BALANCER_SPECS.isdisjoint(specs):
             raise ControlError("group-servers")
         try:
             text = ldirectord_edit.add_service(decode_file(self._before, LDIRECTORD_CF), addresses[0], servers)
         except ldirectord_edit.LvsEditError as error:
             raise ControlError(error.code, path=LDIRECTORD_CF, **error.message_args) from None
+        self._store_virtual_services(text, addresses[:1])
+
+    def _readdress_virtual_services(self, line: GroupLine, replaced: Mapping[int, StoredResource]) -> None:
+        """Move the services in ldirectord.cf from the replaced addresses of a group to their replacements."""
+        new_ips = {}
+        for index, item in replaced.items():
+            old = line.resources[index].address
+            parsed = haresources.parse(f"node {item.word}\n")[0]
+            new = parsed[0].resources[0].address if parsed else None
+            if old and new and old.ip != new.ip and (":" in old.ip) == (":" in new.ip):
+                new_ips[old.ip] = new.ip
+        text = ldirectord_edit.readdress_services(decode_file(self._before, LDIRECTORD_CF), new_ips)
+        self._store_virtual_services(text, new_ips.values())
+
+    def _store_virtual_services(self, text: str, new_ips: Iterable[str]) -> None:
+        """Replace ldirectord.cf. No health check notices a real server that lacks a new address, hence the warning."""
+        if text == decode_file(self._before, LDIRECTORD_CF):
+            return
         self._other_files[LDIRECTORD_CF] = encode_text(text)
+        for ip in new_ips:
+            warning = settings.make_finding("warning", "lvs-set-up-servers", ip=ip)
+            self.notes.append(replace(warning, location=LDIRECTORD_CF))
 
     # -- Resources -----------------------------------------------------------------------------------------------------
 
@@ -387,6 +413,8 @@ class GroupFileEditor:
             self.files = group_edit.edit(self.files, group, edit)
         if keeps_first and added:
             self._check_added_addresses(group, line)
+        if _has_balancer(line):
+            self._readdress_virtual_services(line, replaced)
         moved = {current[n].word for n in dropped}
         new = [item for _, item in added if item.word not in moved]
         new += [item for n, item in replaced.items() if item.agent != current[n].agent]
@@ -653,6 +681,11 @@ def _choose_predecessor(word: str, group: GroupLine, *, keeps_first: bool) -> in
         indexes = [index for index, resource in enumerate(group.resources) if resource.address is not None]
         return max(indexes, default=0 if keeps_first else -1)
     return len(group.resources) - 1
+
+
+def _has_balancer(group: GroupLine) -> bool:
+    """True if the group's load balancer uses ldirectord.cf."""
+    return not BALANCER_SPECS.isdisjoint(map(haresources.format_resource, group.resources))
 
 
 def _flatten(note: str | None) -> str:

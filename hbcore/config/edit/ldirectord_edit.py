@@ -1,4 +1,4 @@
-"""Add, remove, drain and restore real servers in ldirectord.cf, and add virtual services.
+"""Add, remove, drain and restore real servers in ldirectord.cf, and add and readdress virtual services.
 
 All other lines are preserved. A drained server's previous weight is saved in a trailing comment, which is visible to
 administrators and keeps the file valid for ldirectord(8).
@@ -10,7 +10,7 @@ administrators and keeps the file valid for ldirectord(8).
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from hbcore.config.lvs.ldirectord import parse, parse_endpoint
 from hbcore.config.lvs.model import LvsEndpoint, RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
@@ -18,6 +18,7 @@ from hbcore.config.syntax.values import ParseFailure
 
 NEW_FILE_HEADER = "checkinterval=2\nchecktimeout=3\n"  # global options; ldirectord's defaults are 10 s and 5 s
 _REAL_LINE = re.compile(r"(\s*real6?\s*=\s*\S+\s+(?:gate|masq|ipip))(?:\s+(\d+)(?!\S))?(.*)", re.DOTALL)
+_VIRTUAL_HOST = re.compile(r"\[[^]]+\]|\d+(?:\.\d+){3}")
 _DRAINED_COMMENT = re.compile(r"[ \t]*# drained, weight was (\d+)")
 
 
@@ -111,13 +112,23 @@ def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
     if existing is not None and all(
         any(_matches_server(real, existing, server) for real in existing.real_servers) for server in endpoints
     ):
-        return text  # left over from a deleted group
+        return text
     if existing is not None:
         raise LvsEditError("lvs-service-exists", service=service)
     section = f"virtual{'6' * (':' in ip)}={service}\n"
     for server in servers:
         section = add_server(section, server)
     return (text.rstrip("\n") + "\n" if text else NEW_FILE_HEADER) + section
+
+
+def readdress_services(text: str, new_ips: Mapping[str, str]) -> str:
+    """Move the virtual services on each key of `new_ips` to its value, which is an address of the same family."""
+    lines = text.split("\n")
+    for virtual in parse(text)[0].services:
+        if virtual.endpoint and (ip := new_ips.get(virtual.endpoint.host)):
+            host = f"[{ip}]" if ":" in ip else ip
+            lines[virtual.line - 1] = _VIRTUAL_HOST.sub(host, lines[virtual.line - 1], count=1)
+    return "\n".join(lines)
 
 
 def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable[[str], str | None]) -> str:

@@ -226,7 +226,7 @@ MESSAGES: dict[str, str] = {
     "review-reloaded": "The configuration is reloaded on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
-    "group-starting-on": "{group} is starting on {node} ({seconds} s). Ctrl-C ends only this wait.",
+    "group-starting-on": "{group} is starting on {node} ({seconds} s). That continues if you stop waiting.",
     "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or undo the "
     "change.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",

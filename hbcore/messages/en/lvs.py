@@ -33,6 +33,8 @@ MESSAGES: dict[str, str] = {
     "192.168.100.100 ldirectord::ldirectord.cf --servers 10.0.0.11,10.0.0.12",
     "lvs-service-exists": "{path} already defines service {service} with different real servers: add the group "
     "without --servers, then use `hbctl lb add` and `hbctl lb remove`.",
+    "lvs-set-up-servers": "with direct routing, clients get no answer until each real server has the address: run "
+    "`hbctl lb setup-real-server {ip}` there",
     "lvs-none": "No group has a load balancer (ldirectord::ldirectord.cf in haresources).",
     "lvs-active": "{node}: active ({file})",
     "lvs-state-unknown": "{node}: state unknown ({file})",

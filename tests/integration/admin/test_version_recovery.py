@@ -340,3 +340,12 @@ def test_deleting_the_load_balancer_file_is_an_invalid_proposal(
     assert isinstance(find_agent(balancer, build_agent_paths(store.config_dir)), ResolvedAgent)
     findings = staging.validate_files(store.config_dir, store.read_files()).findings
     assert "director-file-missing" in {finding.code for finding in findings}
+
+
+def test_committed_removal_of_ldirectord_cf_is_no_error(store: VersionStore) -> None:
+    watcher = LvsConfigWatcher(store.config_dir / "ldirectord.cf", store)
+    for data in (b"checkinterval=5\n", None):
+        files = store.read_files()
+        store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
+        watcher.poll(force=True)
+        assert watcher.is_current()

@@ -25,6 +25,7 @@ from hbcore.agents.output import (
     encode_tail,
     remove_unused_files,
 )
+from hbcore.agents.runner import OperationResult
 from hbcore.host import clock
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.host.storage.secret_files import write_secret
@@ -64,6 +65,24 @@ esac""",
     assert (await run(3, httpd, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
     assert (await run(4, httpd, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK
     assert (await run(5, httpd, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
+
+
+async def test_load_balancer_stops_although_its_file_is_gone(place: RunnerSandbox) -> None:
+    serving = {place.directory / "ldirectord.cf"}
+
+    async def run_director(file: Path, operation: str, timeout_s: float) -> OperationResult:
+        outcome = OperationOutcome.RUNNING if file in serving else OperationOutcome.STOPPED
+        if operation == "stop":
+            serving.remove(file)
+            outcome = OperationOutcome.OK
+        return outcome, "director-standby", {"path": str(file)}
+
+    run = place.new_runner(run_director).run
+    balancer = Resource("ldirectord", "script", "ldirectord")
+    assert (await run(1, balancer, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
+    assert (await run(2, balancer, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK
+    assert (await run(3, balancer, "status", TIMEOUT_NS)).outcome is OperationOutcome.NOT_INSTALLED
+    assert (await run(4, balancer, "start", TIMEOUT_NS)).outcome is OperationOutcome.FAILED
 
 
 async def test_resource_d_takes_precedence_and_each_class_has_its_own_status_rules(place: RunnerSandbox) -> None:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from hbcore.agents.lookup import AgentPaths
-from hbcore.agents.runner import ResourceRunner
+from hbcore.agents.runner import OperationResult, ResourceRunner
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
@@ -27,7 +28,7 @@ class RunnerSandbox:
         self._addresses = VipManager(netlink, ["192.0.2.1"])
         self.runner = self.new_runner()
 
-    def new_runner(self) -> ResourceRunner:
+    def new_runner(self, run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None) -> ResourceRunner:
         """Return a new runner for the same directories, as a restarted daemon would create."""
         return ResourceRunner(
             node="node1",
@@ -36,6 +37,7 @@ class RunnerSandbox:
             addresses=self._addresses,
             now_ns=clock.now_ns,
             format_message=format_message,
+            run_director=run_director,
             secrets=SecretResolver(self.directory),
         )
 

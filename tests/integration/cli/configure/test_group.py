@@ -352,3 +352,15 @@ def test_group_with_a_disk_cannot_be_made_non_exclusive_and_check_does_not_sugge
     hbctl_ok(directory, "group", "add", *SHOP[:2], "--name", "shop", "--failover", "manual")
     assert "group-exclusivity-assumed" not in [problem.code for problem in run_preflight(directory).problems]
     assert_refused(directory, "filesystem-not-exclusive", "group", "edit", "shop", "--exclusive", "false")
+
+
+def test_virtual_services_follow_their_group(place: Path) -> None:
+    hbctl_ok(place, "group", "add", "10.0.0.5", "ldirectord::ldirectord.cf", "--servers", "10.0.0.51", "--name", "lb")
+    services = read_files(place)["ldirectord.cf"]
+    preview = json.loads(hbctl_ok(place, "group", "edit", "lb", "--set", "10.0.0.5", "10.0.0.6/24", "--json"))
+    assert read_files(place)["ldirectord.cf"] == services.replace("virtual=10.0.0.5:", "virtual=10.0.0.6:")
+    assert "lvs-set-up-servers" in [item["code"] for item in preview["findings"][""]]
+    hbctl_ok(place, "group", "remove", "192.168.100.101", "--yes")
+    assert "ldirectord.cf" in read_files(place)
+    hbctl_ok(place, "group", "remove", "lb", "--yes")
+    assert "ldirectord.cf" not in read_files(place)

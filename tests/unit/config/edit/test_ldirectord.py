@@ -9,6 +9,7 @@ from hbcore.config.edit.ldirectord_edit import (
     add_server,
     add_service,
     drain_server,
+    readdress_services,
     remove_server,
     restore_server,
 )
@@ -64,10 +65,17 @@ def test_new_service_uses_the_port_of_its_servers() -> None:
     new = add_service("", "10.0.0.5", ["10.0.0.11:8080", "10.0.0.12:8080"])
     assert new.endswith("virtual=10.0.0.5:8080\n    real=10.0.0.11:8080 gate\n    real=10.0.0.12:8080 gate\n")
     assert "virtual=10.0.0.5:443\n    real=10.0.0.11:443 gate" in add_service("", "10.0.0.5", ["10.0.0.11:https"])
-    assert add_service(new, "10.0.0.5", ["10.0.0.11:8080"]) == new  # as when a deleted group is added again
+    assert add_service(new, "10.0.0.5", ["10.0.0.11:8080"]) == new  # as when the command is repeated
     both = add_service(WEB, "2001:db8::5", ["2001:db8::11"])
     assert both == WEB + "virtual6=[2001:db8::5]:80\n    real6=[2001:db8::11]:80 gate\n"
     assert not [problem for problem in parse(both)[1] if problem.severity == "error"]
+
+
+def test_readdress_changes_only_the_hosts_of_matching_services() -> None:
+    assert readdress_services(WEB, {"10.0.0.1": "10.0.0.2"}) == WEB
+    assert readdress_services(WEB, {"10.0.0.100": "10.0.0.7"}) == WEB.replace("10.0.0.100", "10.0.0.7")
+    text = "virtual6 = [2001:DB8::5]:http  # [old]\n real6=[2001:db8::11]:80 gate\n"
+    assert readdress_services(text, {"2001:db8::5": "2001:db8::6"}) == text.replace("DB8::5", "db8::6")
 
 
 @pytest.mark.parametrize(
