@@ -77,11 +77,13 @@ class AdoptionPlan(Struct, frozen=True):
 def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
     """Return the query for the resources that `files` add to `old_groups`, except addresses and notifiers."""
     known = {(group.name, r.identity) for group in old_groups for r in group.resources}
+    # A disk is not new when its group gets another address: the advice to copy files to it would overwrite its data.
+    known_disks = {r.identity for group in old_groups for r in group.resources if r.filesystem}
     refs = []
     names = list(FILE_NAMES)
     for group in parse_draft(files).groups:
         for resource in _list_services(group):
-            if (group.name, resource.identity) not in known:
+            if (group.name, resource.identity) not in known and resource.identity not in known_disks:
                 refs.append(ResourceRef(group=group.name, name=resource.name))
                 names += [path for _, path in resource.secrets if path in files]
     return InspectServices(files={name: files.get(name) for name in names}, resources=refs)

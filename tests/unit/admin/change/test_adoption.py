@@ -55,6 +55,13 @@ def test_service_of_another_group_or_on_a_node_in_maintenance_is_not_stopped() -
     assert not plan("systemd:nginx", {"a": "", "b": "nginx"}, frozen=("b",)).requests
 
 
+def test_disk_of_a_readdressed_group_is_not_adopted_again() -> None:
+    old = f"a 10.0.0.8 {DISK} mysql\n"
+    inspection = build_inspection(build_files(f"a {VIP} {DISK} mysql\n"), parse_draft(build_files(old)).groups)
+    assert [ref.name for ref in inspection.resources] == ["mysql"]
+    assert not plan(f"{DISK} mysql", {"a": "Filesystem mysql"}, old).summary
+
+
 def test_group_stays_with_its_drbd_primary() -> None:
     planned = plan("drbddisk::r0 mysql", {"a": "mysql", "b": "drbddisk mysql"})
     assert planned.owners == {VIP: "b"}
