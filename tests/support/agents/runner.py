@@ -28,7 +28,9 @@ class RunnerSandbox:
         self._addresses = VipManager(netlink, ["192.0.2.1"])
         self.runner = self.new_runner()
 
-    def new_runner(self, run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None) -> ResourceRunner:
+    def new_runner(
+        self, run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None
+    ) -> ResourceRunner:
         """Return a new runner for the same directories, as a restarted daemon would create."""
         return ResourceRunner(
             node="node1",
