@@ -464,8 +464,8 @@ class ResourceRunner:
                 return (error_outcome, UNREADABLE, args), None
             if stopped := await self._confirm_uninstalled_unit(request):
                 return stopped, None
-            if result := await self._run_director_without_file(agent, operation, timeout_s):
-                return result, None
+            if balancer_result := await self._run_director_without_file(agent, operation, timeout_s):
+                return balancer_result, None
             outcome = OperationOutcome.NOT_INSTALLED if operation == "status" else error_outcome
             return (outcome, "resource-without-script", args), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:

@@ -76,7 +76,8 @@ class GroupFileEditor:
         self._context = context
         self._before = context.read_files()
         self._original = GroupFiles(decode_file(self._before, "haresources"), decode_file(self._before, "hbcore.yaml"))
-        self._other_files: dict[str, bytes | None] = {}  # None deletes a file
+        self._other_files: dict[str, bytes] = {}
+        self._deleted_files: set[str] = set()
         self.files = self._original
         self.notes: list[ConfigFinding] = []
         self._require_valid_files()
@@ -84,7 +85,7 @@ class GroupFileEditor:
     def plan(self) -> ChangePlan:
         """Validate the draft on all nodes and return the change. Checks that it left unused are removed."""
         files = group_edit.remove_unused_checks(self._original, self.files)
-        after = {**self._before, **self._other_files}
+        after = {**self._before, **self._other_files, **dict.fromkeys(self._deleted_files)}
         if files.haresources != self._original.haresources:
             after["haresources"] = encode_text(files.haresources)
         if files.yaml != self._original.yaml:
@@ -329,7 +330,7 @@ class GroupFileEditor:
         with _refuse_unsafe_edit():
             self.files = group_edit.delete(self.files, group, keep_comments=keep_comments)
         if had_balancer and not any(map(_has_balancer, self.list_groups())):
-            self._other_files[LDIRECTORD_CF] = None  # the next load balancer would inherit its services
+            self._deleted_files.add(LDIRECTORD_CF)  # the next load balancer would inherit its services
 
     def _list_nodes(self) -> list[str]:
         return [node.word for node in ha_cf.parse((self._before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]

@@ -344,7 +344,7 @@ def test_deleting_the_load_balancer_file_is_an_invalid_proposal(
 
 def test_committed_removal_of_ldirectord_cf_is_no_error(store: VersionStore) -> None:
     watcher = LvsConfigWatcher(store.config_dir / "ldirectord.cf", store)
-    for data in (b"checkinterval=5\n", None):
+    for data in (b"virtual=10.0.0.1:80\n    real=10.0.0.2:80 gate\n", None):
         files = store.read_files()
         store.commit([store.read_committed().derive({**files, "ldirectord.cf": data}, 2.0)], files)
         watcher.poll(force=True)
