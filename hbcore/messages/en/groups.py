@@ -49,8 +49,8 @@ MESSAGES: dict[str, str] = {
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",
     "help-group-runs-with": "the group whose node this one follows; it does not start without it",
     "help-group-prefers-apart": "groups whose node it avoids if another node is available",
-    "group-exists": "Group {group} already exists with different resources or settings. To change it, run `hbctl group "
-    "edit {group}`.",
+    "group-exists": "Group {group} already has this name, this address or these resources. Choose others, or change "
+    "it with `hbctl group edit {group}`.",
     "group-already-renamed": "There is no group {old}, but {group} already has the requested name and settings.",
     "group-not-moved": "The configuration is loaded, but {group} is still running on {node}. {reason}",
     "nothing-to-remove": "Nothing to remove. {reason}",
