@@ -66,7 +66,7 @@ def get_selected_rows(screen: str) -> list[str]:
 
 def _read_field(screen: str) -> str:
     """Return the label and value of the form field that has the focus, or "" unless exactly one has its mark."""
-    fields = re.findall(r"│ > (\S.*?)[ ▁-█]*│", screen)
+    fields = re.findall(r"│ > (?!\d+ )(\S.*?)[ ▁-█]*│", screen)  # not the wizard's numbered list of resources
     return fields[0] if len(fields) == 1 else ""
 
 
