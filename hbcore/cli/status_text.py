@@ -583,7 +583,9 @@ def _format_exclusivity(group: GroupStatus) -> str:
 def _format_last_check(at: float | None, status: ClusterStatus) -> str:
     if at is None:
         return format_message("show-fence-unchecked")
-    return format_message("show-fence-checked", age=format_duration(max(0.0, status.at - at)))
+    # Pacemaker records a recurring monitor only when its result changes.
+    code = "show-fence-recorded" if status.is_pacemaker else "show-fence-checked"
+    return format_message(code, age=format_duration(max(0.0, status.at - at)))
 
 
 def _format_age(at: float | None, status: ClusterStatus) -> str:

@@ -110,15 +110,11 @@ def build_command(action: Action, now: Observation) -> CrmCommand:
     force = ("--force",) if status is not None and _is_at_destination(action, status) else ()  # only sets the pin
     fence = "--fence" if now.snapshot.get_property("stonith-action") == "off" else "--reboot"
 
-    def set_meta(values: Mapping[str, str], *, enable_monitors: bool = False) -> CrmCommand:
-        def edit(cib: Element) -> None:
-            for name, value in values.items():
-                meta.override_attribute(cib, group, name, value)
-            if enable_monitors:
-                meta.enable_monitors(cib, group)
-
-        code = "pcmk-set-meta-and-monitors" if enable_monitors else "pcmk-set-meta"
-        return CrmCommand(edit=edit, description=coded(code, values=", ".join(map("=".join, values.items()))))
+    def set_meta(name: str, value: str) -> CrmCommand:
+        return CrmCommand(
+            edit=lambda cib: meta.override_attribute(cib, group, name, value),
+            description=coded("pcmk-set-meta", values=f"{name}={value}"),
+        )
 
     def unpin_members(cib: Element) -> None:  # crm_resource --clear leaves the constraints of a group's members
         element = meta.index_resources(cib).get(group, Element("none"))
@@ -131,18 +127,16 @@ def build_command(action: Action, now: Observation) -> CrmCommand:
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"]),
         "online": _end_node_mode(node, "standby", [*node_attribute, "standby", "--delete"], now),
         "takeover": CrmCommand(),  # its pins depend on the scheduler; see `_plan_takeover`
-        "maintenance-on": set_meta({"maintenance": "true"})
-        if group
-        else CrmCommand([*maintenance, "--update", "true"]),
-        "maintenance-off": set_meta({"maintenance": "false", "is-managed": "true"}, enable_monitors=True)
+        "maintenance-on": set_meta("maintenance", "true") if group else CrmCommand([*maintenance, "--update", "true"]),
+        "maintenance-off": set_meta("maintenance", "false")
         if group
         else _end_node_mode(node, "maintenance", [*maintenance, "--delete"], now),
         "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime, *force], end_return),
         "group-promote": CrmCommand([*resource, "--move", "--promoted", "--node", node, *lifetime, *force], end_return),
         "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime]),
         "group-unpin": CrmCommand([*resource, "--clear"], unpin_members),
-        "group-stop": set_meta({"target-role": "Stopped"}),
-        "group-start": set_meta({"target-role": "Started"}),
+        "group-stop": set_meta("target-role", "Stopped"),
+        "group-start": set_meta("target-role", "Started"),
         "group-restart": _build_restart(action, member, status),
         "cleanup": CrmCommand(live_argv=cleanup),
         "fence": CrmCommand(
@@ -245,7 +239,8 @@ async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
             raise
         return CrmCommandPlan(replace(plan, refusal=error.message), command)
     if not patch and not command.live_argv:
-        return CrmCommandPlan(_mark_unchanged(plan, make_message("pcmk-already-configured")), command)
+        explanation = _describe_left_unmanaged(action, now) or make_message("pcmk-already-configured")
+        return CrmCommandPlan(_mark_unchanged(plan, explanation), command)
     effects = list(actions_to_effects(actions, map_resources_to_groups(status)))
     undo_id = "" if command.live_argv else _build_undo_id(now, cib, effects)
     return CrmCommandPlan(replace(plan, effects=[*plan.effects, *effects], undo_id=undo_id), command, patch)
@@ -548,9 +543,19 @@ def _check_restart(action: Action, group: GroupStatus, status: ClusterStatus) ->
     return None if nodes else make_message("pcmk-not-running", name=action.resource or group.name)
 
 
+def _describe_left_unmanaged(action: Action, now: Observation) -> Message | None:
+    """Return which resources stay unmanaged after the end of a group's maintenance, or None."""
+    if action.verb != "maintenance-off" or not action.group:
+        return None
+    names = meta.list_unmanaged(now.snapshot.cib, action.group)
+    return make_message("pcmk-left-unmanaged", names=" ".join(names)) if names else None
+
+
 def _list_warnings(action: Action, now: Observation) -> Iterator[Message]:
     if (group := now.find_group(action.group)) is None:
         return
+    if warning := _describe_left_unmanaged(action, now):
+        yield warning
     if now.is_unmanaged(group) and action.verb in ("group-start", "group-stop", "group-ban"):
         yield make_message("pcmk-refused-unmanaged", group=group.name)
     devices = {

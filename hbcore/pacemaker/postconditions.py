@@ -8,6 +8,7 @@ running must run.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from hbcore.api.schema.status import GroupStatus, ResourceStatus
 from hbcore.api.undo_id import decode_record
 from hbcore.model.undo import SettingKind
 from hbcore.pacemaker import history, undo
+from hbcore.pacemaker.cib import meta
 from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.group_status import get_resource_id
 from hbcore.pacemaker.status import Observation
@@ -200,9 +202,19 @@ def _check_maintenance(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 # -- Groups ------------------------------------------------------------------------------------------------------------
 
 
-def _list_managed_flags(goal: ActionGoal, now: Observation) -> set[str | None]:
+def _list_managed_flags(goal: ActionGoal, now: Observation, ignored: Sequence[str] = ()) -> set[str | None]:
+    """Return crm_mon's `managed` for the group's resources, except the `ignored` ones and their members."""
+
+    def iter_flags(item: Element) -> Iterator[str | None]:
+        if strip_clone_suffix(item.get("id", "")) in ignored:
+            return
+        if item.tag == "resource":
+            yield item.get("managed")
+        for child in item:
+            yield from iter_flags(child)
+
     items = (item for item in now.snapshot.mon.iterfind("resources/*") if item.get("id") == goal.action.group)
-    return {resource.get("managed") for item in items for resource in item.iter("resource")}
+    return {flag for item in items for flag in iter_flags(item)}
 
 
 def _check_unmanaged(goal: ActionGoal, now: Observation) -> Iterator[Message]:
@@ -211,10 +223,9 @@ def _check_unmanaged(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 
 def _check_managed(goal: ActionGoal, now: Observation) -> Iterator[Message]:
-    if "false" in _list_managed_flags(goal, now):
+    unmanaged = meta.list_unmanaged(now.snapshot.cib, goal.action.group or "")
+    if "false" in _list_managed_flags(goal, now, unmanaged):
         yield make_message("pcmk-result-unmanaged", group=goal.action.group)
-    if names := [item.name for item in _get_group(goal, now).resources if item.monitor == "disabled"]:
-        yield make_message("pcmk-result-unmonitored", names=", ".join(names))
 
 
 def _check_started(goal: ActionGoal, now: Observation) -> Iterator[Message]:

@@ -150,7 +150,7 @@ class PacemakerService:
         self._down_delay_s = DOWN_DELAY_S
         for node in status.nodes:
             if node.contact == "lost" != self._contacts.get(node.name, "lost"):
-                self._log("peer-lost", "error", "node", node.name, node=node.name)
+                self._log("pcmk-peer-lost", "error", "node", node.name, node=node.name)
             elif node.contact == "two-way" != self._contacts.get(node.name, "two-way"):
                 self._log("peer-two-way", "info", "node", node.name, node=node.name)
         self._contacts = {node.name: node.contact for node in status.nodes}

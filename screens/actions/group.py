@@ -66,9 +66,7 @@ def is_unmanaged(group: GroupStatus) -> bool:
 
 
 def is_in_maintenance(group: GroupStatus) -> bool:
-    """True if the group is in maintenance or, with Pacemaker, is unmanaged or has a disabled monitor."""
-    if any(resource.monitor == "disabled" for resource in group.resources):
-        return True
+    """True if the group is in maintenance or, with Pacemaker, is unmanaged."""
     return group.maintenance in ("pending", "on") or is_unmanaged(group)
 
 

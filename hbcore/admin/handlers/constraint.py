@@ -67,7 +67,7 @@ def plan_pacemaker_add(request: AddConstraint, context: AdminContext) -> ChangeP
             score=parse_score(request.score) if request.score else default.score,
         )
         with ids.ensure_unique(draft.cib):
-            constraint_edit.put_constraint(draft.cib, wanted)
+            constraint_edit.put_constraint(draft.cib, wanted, may_weaken=bool(request.score))
         return _find_constrained_group(draft, [wanted])
 
     return plan_cib_change(context, add)

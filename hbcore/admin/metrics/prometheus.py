@@ -165,6 +165,8 @@ def _build_node_metrics(status: ClusterStatus) -> Iterator[Metric]:
         if device.checked_at is not None
     ]
     yield Metric("hbcore_fence_device_up", [Sample(labels, not device.error) for labels, device in devices])
+    if status.is_pacemaker:  # it records a check only when the result changes
+        return
     yield Metric(
         "hbcore_fence_device_last_check_timestamp_seconds",
         [Sample(labels, device.checked_at or 0) for labels, device in devices],

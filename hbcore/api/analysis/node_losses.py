@@ -13,6 +13,7 @@ from hbcore.messages.coded_text import get_argument
 TAKEN_OVER = "taken-over"
 MANUAL_FENCE_CODES = ("asked-fence", "asked-power-off")
 MAX_FENCING_DELAY_S = 300.0  # an older failure to stop is not the reason for fencing a node
+_LOSS_CODES = ("peer-lost", "pcmk-peer-lost")
 MAX_LOSS_EVENTS = 20
 
 FenceState = Literal["", "fencing", "failed", "fenced", "confirmed"]
@@ -68,7 +69,7 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
             losses[node] = NodeLoss(event.at, event.at, is_requested=event.code in MANUAL_FENCE_CODES)
         loss = losses[node]
         loss.last_at = event.at
-        if event.code != "peer-lost" and len(loss.events) < MAX_LOSS_EVENTS:
+        if event.code not in _LOSS_CODES and len(loss.events) < MAX_LOSS_EVENTS:
             loss.events.append(event)
         return loss
 
@@ -80,7 +81,7 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
             stop_failures[event.node] = event
         elif event.code in ("peer-two-way", "peer-restarted") and previous is not None and not has_ended:
             previous.until = event.at
-        elif event.code == "peer-lost":
+        elif event.code in _LOSS_CODES:
             record(node, event, is_new=has_ended)
         elif event.code == "peer-not-seen":
             unseen.add((event.node, node))

@@ -76,6 +76,7 @@ _EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES
 
 _NODE_EVENTS: dict[str, StepKind] = {
     "peer-lost": "lost",
+    "pcmk-peer-lost": "lost",
     "peer-two-way": "rejoined",
     "daemon-started": "booted",
     "fencing": "fencing",

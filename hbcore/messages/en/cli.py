@@ -308,6 +308,7 @@ MESSAGES: dict[str, str] = {
     "show-pings": "ping nodes",
     "show-fence-devices": "fence devices",
     "show-fence-checked": "checked {age} ago",
+    "show-fence-recorded": "last recorded operation {age} ago",
     "show-fence-unchecked": "not yet checked",
     "show-checks": "health checks",
     "show-check-all": "(all checks)",

@@ -84,6 +84,7 @@ MESSAGES: dict[str, str] = {
     # Events
     "pcmk-done": "{resource}: {task} on {node} ({seconds} s)",
     "pcmk-failed": "{resource}: {task} on {node} failed: {reason}",
+    "pcmk-peer-lost": "{node} is unreachable",
     "pcmk-fenced": "{node}: {action} requested by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
     # The service hbtui-pacemaker
@@ -141,7 +142,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-command": "{command}",
     "pcmk-reasons": "{reasons}",
     "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl "
-    "maintenance off --group {group}, or hbctl maintenance off",
+    "maintenance off --group {group}, hbctl maintenance off, or pcs resource manage {group}",
     "pcmk-already-configured": "The cluster is already configured that way.",
     "pcmk-already-running": "{group} is already running on {node}.",
     "pcmk-still-standby": "{node} is still in standby. Check its attributes: cibadmin --query --scope nodes",
@@ -180,7 +181,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-attributes": "node attributes",
     # Plans
     "pcmk-set-meta": "set {values}",
-    "pcmk-set-meta-and-monitors": "set {values}, and enable all monitors",
+    "pcmk-left-unmanaged": "Ending maintenance does not reset is-managed=false. For that, run: pcs resource manage "
+    "{names}",
     "pcmk-effect-switchover": "demoted on {source}, then promoted on {target}",
     "pcmk-effect-demote": "demoted, and no other instance is promoted",
     "pcmk-effect-promote": "promoted",
@@ -204,10 +206,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-result-no-maintenance": "{name} is not in maintenance, because a rule or another attribute set overrides "
     "that.",
     "pcmk-result-managed": "{group} is still managed, because a rule or a shared attribute set overrides the change.",
-    "pcmk-result-unmanaged": "{group} is still unmanaged. End any maintenance of the cluster or of its node, and run: "
-    "hbctl maintenance off --group {group}",
-    "pcmk-result-unmonitored": "The monitor of {names} is still disabled. Enable it in the resource's template or "
-    "shared operations.",
+    "pcmk-result-unmanaged": "{group} is still unmanaged. End any maintenance of the cluster or of its node, or run: "
+    "pcs resource meta {group} is-managed=true",
     "pcmk-result-enabled": "{group} may still start, because a rule or a shared attribute set overrides its "
     "target-role.",
     "pcmk-result-promoted": "{group} is promoted on {nodes}.",

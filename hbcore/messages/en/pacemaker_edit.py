@@ -17,6 +17,8 @@ MESSAGES: dict[str, str] = {
     "edit GROUP --clone promotable`.",
     "pcmk-order-role": "An ordering refers to a start or a promotion. Use the role started or promoted.",
     "pcmk-order-score": "An ordering is either mandatory or optional. Use --score INFINITY or --score 0.",
+    "pcmk-constraint-mandatory": "The constraint {id} is mandatory, and this would make it a preference. If that is "
+    "intended, use `hbctl constraint add` with --score.",
     "pcmk-score-zero": "With --score 0, the constraint has no effect. Use a higher score, or `hbctl constraint "
     "remove`.",
     "tui-constraint-prefers": "prefers the node (location)",

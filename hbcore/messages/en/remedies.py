@@ -112,7 +112,7 @@ MESSAGES: dict[str, str] = {
     "remedy-stop-slow": "Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
     "remedy-status-unusable": "Fix the `status` action of {resource}, or declare `has_status: false` for it in "
     "hbcore.yaml",
-    "remedy-pcmk-alarm-monitor-disabled": "Enable the monitor with `hbctl maintenance off --group {group}`",
+    "remedy-pcmk-alarm-monitor-disabled": "Enable the monitor with `pcs resource manage --monitor {group}`",
     "remedy-pcmk-alarm-monitor-missing": "Add a monitor with `hbctl resource edit`: --monitor-interval, or "
     "--promoted-monitor-interval for a primary",
     "remedy-alarm-hook-failed": "`hbctl resource logs hooks --group {group}` shows the cause. Fix it, then run `hbctl "

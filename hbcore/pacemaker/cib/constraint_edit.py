@@ -106,11 +106,12 @@ def list_constraints(cib: Element) -> list[Constraint]:
     return constraints
 
 
-def put_constraint(cib: Element, wanted: Constraint) -> None:
+def put_constraint(cib: Element, wanted: Constraint, *, may_weaken: bool = False) -> None:
     """Add a simple constraint, or update the one that differs only in its score or in the role of the other side.
 
     Raises:
-        ControlError: It relates a resource to itself, or names a role or score that does not apply.
+        ControlError: It relates a resource to itself, names a role or score that does not apply, or would make a
+            mandatory constraint optional without `may_weaken`.
     """
     _validate(cib, wanted)
     related = [item for item in list_constraints(cib) if item.relates(wanted.group, wanted.kind, wanted.other)]
@@ -120,6 +121,8 @@ def put_constraint(cib: Element, wanted: Constraint) -> None:
         if (role, other_role, item.score) == (wanted.role, wanted.other_role, wanted.score):
             return
     existing = next((item for item in related if (item.group, item.role) == (wanted.group, wanted.role)), None)
+    if existing is not None and existing.score == inf and wanted.score < inf and not may_weaken:
+        raise ControlError("pcmk-constraint-mandatory", id=existing.id)
     _write(cib, replace(wanted, id=existing.id if existing else ""))
 
 

@@ -16,7 +16,7 @@ from xml.etree.ElementTree import Element, SubElement
 from hbcore.pacemaker.cib import attributes, ids, roles
 from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS, is_promoted_role, is_true
 
-DEFAULTS = {"target-role": "Started", "is-managed": "true", "maintenance": "false"}
+DEFAULTS = {"target-role": "Started", "maintenance": "false"}
 _ZERO_INTERVAL = re.compile(r"0+\s*[a-z]*|P(T?0+[A-Z])+")  # with a unit, or in ISO 8601
 # As in crm_parse_interval_spec(), the fractional part is ignored, and units are matched by prefix.
 _PLAIN_INTERVAL = re.compile(r"\s*([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", re.IGNORECASE | re.ASCII)
@@ -146,15 +146,11 @@ def is_enabled(op: Element) -> bool:
     return is_true(op.get("enabled") or read_attribute(op, "enabled") or "true")
 
 
-def enable_monitors(cib: Element, resource: str) -> None:
-    """Enable the recurring monitors of a resource and its members, which `pcs resource unmanage --monitor` disables."""
-    element = index_resources(cib).get(resource)
-    for primitive in element.iter("primitive") if element is not None else ():
-        for op in _iter_monitors(primitive.iterfind("operations/op")):
-            if not is_enabled(op):
-                op.attrib.pop("enabled", None)
-                for attribute_set, pair in list(_iter_pairs(op, "enabled")):
-                    attribute_set.remove(pair)
+def list_unmanaged(cib: Element, resource: str) -> list[str]:
+    """Return the IDs, among a resource and its members, that set `is-managed=false` themselves."""
+    element = index_resources(cib).get(resource, Element("none"))
+    members = (item for item in element.iter() if item.tag in RESOURCE_TAGS)
+    return [item.get("id", "") for item in members if not is_true(read_attribute(item, "is-managed") or "true")]
 
 
 def _remove_conflicts(cib: Element, element: Element, name: str, value: str) -> None:

@@ -19,16 +19,17 @@ from hbcore.cli import tree
 from hbtui.widgets.live_table import LiveTable
 from screens.app import HbApp
 from screens.base import UiAction
-from screens.dialogs.confirm import ConfirmDialog
 from screens.tabs.configuration import ConfigurationTab
 from tests.support.cluster.harness import VIP, Cluster, RunResult
 from tests.support.cluster.pacemaker import (
     BOOT_COMMAND,
     REQUIREMENTS,
     START_TIMEOUT_S,
+    WEBHOOK_URL,
     crm_mon,
     lengthen_token,
     online_nodes,
+    start_webhook,
     status,
     website_owner,
 )
@@ -42,13 +43,6 @@ pytestmark = [*REQUIREMENTS, pytest.mark.slow, pytest.mark.timeout(1800)]
 
 RECORDING = ROOT / "tests/data/incidents/cable-pulled/node1-1.gz"
 KEEPALIVED_CONF = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}/24\n}}\n}}\n"
-WEBHOOK = """from http.server import *
-class Handler(BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
-        self.send_response(200)
-        self.end_headers()
-HTTPServer(("127.0.0.1", 8099), Handler).serve_forever()"""
 
 SETUP = (
     "group add ocf:pacemaker:Stateful --name data --clone promotable",
@@ -108,9 +102,9 @@ def c() -> Iterator[Cluster]:
         lab.start()
         until(lambda: website_owner(lab) and len(online_nodes(lab)) == 2, 2 * START_TIMEOUT_S, 1)
         lab.kill("node2", "hbcore")  # only node1's service is used
-        lab.run("node1", "tee", "/tmp/url", stdin="http://127.0.0.1:8099/\n")
+        lab.run("node1", "tee", "/tmp/url", stdin=WEBHOOK_URL)
         lab.run("node1", "tee", "/tmp/keepalived.conf", stdin=KEEPALIVED_CONF)
-        lab.run("node1", "sh", "-c", 'setsid "$0" -c "$1" >/dev/null 2>&1 &', sys.executable, WEBHOOK)
+        start_webhook(lab)
         for line in SETUP:
             succeed(lab, line)
         yield lab
@@ -170,48 +164,36 @@ def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
 
 # -- The TUI -----------------------------------------------------------------------------------------------------------
 
-ROWS_PER_KIND = 3
-# These apply only after another command. tests/cluster/terminal uses them, and applies the forms and previews.
-FOLLOW_UP_ACTIONS = {
-    "node.online", "node.maintenance_off", "group.maintenance_off", "group.start", "group.unpin", "resource.enable",
-    "override.clear", "ui.undo",
+ROWS_PER_KIND = 2
+# test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
+APPLIED_ACTIONS = {
+    "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
+    "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
+    "group.maintenance", "group.maintenance_off", "group.start", "group.stop", "group.unpin", "group.cleanup",
+    "group.test", "group.standby", "group.ban", "group.promote", "group.add", "group.edit", "group.remove",
+    "resource.disable", "resource.enable", "resource.remove", "fencing.fence", "setting.add", "setting.edit",
+    "setting.reset", "alert.add", "alert.test", "alert.edit", "alert.remove", "constraint.add", "constraint.edit",
+    "constraint.remove", "override.clear", "ui.undo",
 }  # fmt: skip
 
 
 async def try_action(tui: TuiDriver, action: UiAction) -> bool:
-    """Open and close an action's preview, form or page, or get its refusal. Return False if it does not apply here."""
+    """Press the key of a hidden action, and wait for its refusal. Return False if it has no key here."""
     app = tui.app
-    view = app.view
     offered = app.list_offered_actions()
-    if not is_supported(action.requires, PACEMAKER):
-        assert action not in offered
-        keys = set(app.get_keys(action)).difference(*map(app.get_keys, offered))
-        if not keys or not action.applies_to_selection(app):
-            return False
-        await tui.press(min(keys))
-        await tui.shows(COMMAND_SUPPORT[action.requires].alternative.partition(":")[0])
-        return True
-    if action not in offered or action.find_blocker(app):
+    assert action not in offered
+    keys = set(app.get_keys(action)).difference(*map(app.get_keys, offered))
+    if not keys or not action.applies_to_selection(app):
         return False
-    app.perform(action)
-    if action.id == "alert.test":  # it has no dialog
-        return True
-    await tui.until(lambda: app.screen is not app.dashboard or app.view is not view)
-    is_accepted = True
-    if isinstance(app.screen, ConfirmDialog):
-        preview = (await tui.wait_for_preview()).operation.preview
-        is_accepted = preview is not None and preview.refusal is None
-    app.show_tab(view.ID)
-    await tui.until(lambda: app.screen is app.dashboard and app.view is view)
-    return is_accepted
+    await tui.press(min(keys))
+    await tui.shows(COMMAND_SUPPORT[action.requires].alternative.partition(":")[0])
+    return True
 
 
 async def try_all_rows(tui: TuiDriver, untried: dict[str, UiAction]) -> None:
     app = tui.app
     await tui.until(lambda: any(table.rows for table in app.view.query(LiveTable)))
     keys = [row.key for table in app.view.query(LiveTable) if table.can_focus for row in table.rows]
-    kinds = {kind for action in untried.values() for kind in action.kinds}
-    keys = [key for key in keys if key.partition(":")[0] in kinds]
     for _, of_one_kind in groupby(sorted(keys), lambda key: key.partition(":")[0]):
         for key in islice(of_one_kind, ROWS_PER_KIND):
             await try_row(tui, key, untried)
@@ -224,12 +206,14 @@ async def try_row(tui: TuiDriver, key: str, untried: dict[str, UiAction]) -> Non
             del untried[action.id]
 
 
-async def test_tui_actions_open_or_are_hidden_and_refused(c: Cluster) -> None:
+async def test_tui_actions_are_tested_elsewhere_or_hidden_and_refused(c: Cluster) -> None:
     app = HbApp([c.socket("node1")])
-    untried = {action.id: action for action in app.all_actions if action.requires in COMMAND_SUPPORT}
+    untried = {action.id: action for action in app.all_actions if action.requires in REFUSED}
     async with app.run_test(size=WIDE, notifications=True) as pilot:
         tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(c.socket("node1")))  # the fake is not served
         await tui.until(lambda: app.model.status is not None)
+        commands = [action for action in app.all_actions if action.mutates or action.requires in COMMAND_SUPPORT]
+        assert {action.id for action in commands if app.model.source.supports(action.requires)} == APPLIED_ACTIONS
         await tui.select("group:website")
         await tui.press("right")
         for tab in ("overview", "network", "fencing"):
@@ -241,7 +225,8 @@ async def test_tui_actions_open_or_are_hidden_and_refused(c: Cluster) -> None:
         for section in app.get_view(ConfigurationTab).sections:
             app.get_view(ConfigurationTab).show_section(section)
             await try_all_rows(tui, untried)
-        assert {name for name, item in untried.items() if app.model.source.supports(item.requires)} <= FOLLOW_UP_ACTIONS
+        print("not reached by a key:", *untried)
+        assert untried.keys().isdisjoint({"group.check", "node.add", "link.add"})
 
 
 # -- Commands that change the shared cluster ---------------------------------------------------------------------------

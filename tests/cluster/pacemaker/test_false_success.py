@@ -104,13 +104,14 @@ def test_promotion_on_a_banned_node_is_refused_and_leaves_nothing(c: SampleClust
     assert not c.read_cib("rsc_location") and c.locate("db", "Promoted") == ["node1"]
 
 
+@pytest.mark.needs("pcs")
 def test_disabled_monitor_is_a_warning_until_manage_enables_it(c: SampleCluster) -> None:
     """ClusterLabs/pcs#604."""
     c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
     c.settle()
     c.run("crm_resource --resource web --force-stop --force")
-    wait_for_health(c, WARNING, "hbctl maintenance off --group app")
-    hbctl(c, "maintenance off --group app")
+    wait_for_health(c, WARNING, "pcs resource manage --monitor app")
+    c.run("pcs resource manage --monitor app")
     until(lambda: c.read_mon("failures/failure[@op_key='web_monitor_10000']"), START_TIMEOUT_S, 0.5)
 
 

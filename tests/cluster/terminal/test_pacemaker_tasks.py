@@ -1,4 +1,4 @@
-"""Fifteen everyday tasks of pcs, done by keys at 80x24 on one real Pacemaker cluster and judged by Pacemaker's tools.
+"""Everyday tasks of pcs, done by keys at 80x24 on one real Pacemaker cluster and judged by Pacemaker's tools.
 
 Each docstring names the pcs command. Every test begins with the group `app` and the primary of `data` on node1. The TUI
 reports success only once a change has taken effect, so results are checked without waiting.
@@ -11,7 +11,16 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_TIMEOUT_S, SampleCluster, run_sample_cluster
+from tests.support.cluster.pacemaker import (
+    NODES,
+    REQUIREMENTS,
+    START_TIMEOUT_S,
+    WEBHOOK_LOG,
+    WEBHOOK_URL,
+    SampleCluster,
+    run_sample_cluster,
+    start_webhook,
+)
 from tests.support.cluster.queries import until
 from tests.support.tui import group_form
 from tests.support.tui.tmux import NARROW, Tmux, has_dialog
@@ -193,19 +202,17 @@ def test_06_cluster_enters_and_leaves_maintenance(c: SampleCluster, tmux: Tmux) 
     assert (c.read_last_call("web"), c.read_last_call("db")) == calls
 
 
-def test_07_end_of_maintenance_also_manages_and_enables_monitors(c: SampleCluster, tmux: Tmux) -> None:
-    """`pcs resource unmanage --monitor` and `manage --monitor`."""
-    c.run("crm_resource --resource app --meta --set-parameter is-managed --parameter-value false")
-    assert c.read_mon("resources//resource[@id='web'][@managed='false']")
-    c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
-    c.run("crm_resource --resource disk --meta --set-parameter maintenance --parameter-value true")
-    c.settle()
-    tmux.select("app")
-    tmux.shows("M End maintenance", "The monitor of web is disabled")
+def test_07_end_of_maintenance_leaves_an_unmanaged_member_alone(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs resource meta maintenance=true`, and `maintenance=`."""
     act(tmux, "app", "M")
-    assert not c.read_mon("resources//resource[@managed='false']") and not c.read_cib("op[@enabled='false']")
-    c.run("crm_resource --resource web --force-stop --force")
-    until(lambda: c.read_mon("failures/failure[@op_key='web_monitor_10000']"), START_TIMEOUT_S, 0.5)
+    assert c.read_mon("resources//resource[@id='disk'][@managed='false']")
+    c.run("crm_resource --resource web --meta --set-parameter is-managed --parameter-value false")
+    c.run("""cibadmin --modify --xml-text '<op id="web-monitor" enabled="false"/>'""")
+    c.settle()
+    tmux.shows("M End maintenance")
+    act(tmux, "app", "M", "pcs resource manage web")
+    assert [item.get("id") for item in c.read_mon("resources//resource[@managed='false']")] == ["web"]
+    assert c.read_cib("op[@enabled='false']")
 
 
 def test_08_group_is_created_and_deleted(c: SampleCluster, tmux: Tmux) -> None:
@@ -358,3 +365,55 @@ def test_15_properties_defaults_and_node_attributes_are_set(c: SampleCluster, tm
     tmux.press("Home")  # after the edit, the first rows may be scrolled out of view
     act(tmux, "no-quorum-policy", "DC")
     assert c.read_mon("summary/cluster_options[@no-quorum-policy='stop']")
+
+
+def test_16_node_maintenance_override_and_undo(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs node maintenance` and `unmaintenance`."""
+    act(tmux, "node2", "M")
+    assert c.read_mon("nodes/node[@name='node2'][@maintenance='true']")
+    tmux.shows("M End maintenance")
+    act(tmux, "node2", "M")
+    assert not c.read_mon("nodes/node[@maintenance='true']")
+
+    act(tmux, "app", "s", "move app node1 →")
+    assert c.locate("web") in (["node2"], ["node3"])
+    open_form(tmux, "u")
+    apply(tmux, "→ node1")
+    assert c.locate("web") == c.locate("db", "Promoted") == ["node1"] and not c.read_cib("rsc_location")
+
+    c.run("crm_resource --resource app --ban --node node3")
+    tmux.shows("banned")
+    tmux.press_until("r", lambda screen: "OVERRIDE" in screen)
+    open_form(tmux, "c")
+    apply(tmux)
+    assert not c.read_cib("rsc_location")
+
+
+def test_17_alert_recipient_is_added_changed_tested_and_removed(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs alert recipient`."""
+    start_webhook(c.lab)
+    tmux.press("6")
+    tmux.shows("Alerts")
+    tmux.press("Right")
+    tmux.hides("resource default")
+    open_form(tmux, "a")
+    tmux.press(*"ops", "Tab", *f"{WEBHOOK_URL}old", "C-r")
+    apply(tmux)
+    open_form(tmux, "e", "ops")
+    tmux.press(*f"{WEBHOOK_URL}new", "C-r")
+    apply(tmux)
+    tmux.press_until("T", lambda screen: "POST /new" in c.run(f"cat {WEBHOOK_LOG}"))
+    act(tmux, "ops", "DC")
+    assert "ops" not in (c.lab.directory("node1", "config") / "hbcore.yaml").read_text()
+
+
+def test_18_member_is_deleted(c: SampleCluster, tmux: Tmux) -> None:
+    """`pcs resource delete`."""
+    expand(tmux, "app")
+    open_form(tmux, "DC", "web")
+    tmux.shows("$ hbctl", "stop")
+    print(tmux.screen())
+    if m := re.search(r"Type (\S+) ", tmux.screen()):
+        tmux.type_name(m[1])
+    apply(tmux, "stop web node1")
+    assert not c.read_cib("primitive[@id='web']") and c.locate("disk") == ["node1"]

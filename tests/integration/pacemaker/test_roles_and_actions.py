@@ -185,7 +185,7 @@ CASES = {
     "start": (Action(verb="group-start", group="app"), SET_META.format("target-role", "Stopped"),
               "crm_resource -r web --meta -p target-role -v Stopped"),
     "group-on": (Action(verb="maintenance-on", group="app"), "", SET_META.format("maintenance", "false")),
-    "group-off": (Action(verb="maintenance-off", group="app"), UNMANAGE,
+    "group-off": (Action(verb="maintenance-off", group="app"), SET_META.format("maintenance", "true"),
                   "crm_attribute -n maintenance-mode -v true"),
     "maintenance-on": (Action(verb="maintenance-on"), "", "crm_attribute -n maintenance-mode -D"),
     "maintenance-off": (Action(verb="maintenance-off", node="a"), "crm_attribute -t nodes -N a -n maintenance -v true",
@@ -230,11 +230,17 @@ def test_standby_fails_without_a_new_primary_but_not_for_a_group_that_was_down(c
     assert list_codes(c.execute(Action(verb="standby", node="a"))) == ["pcmk-result"]
 
 
-def test_disabled_monitor_is_a_warning_until_the_group_is_managed(c: SteppedCluster) -> None:
-    """ClusterLabs/pcs#604."""
+def test_end_of_maintenance_keeps_unmanaged_members_and_disabled_monitors(c: SteppedCluster) -> None:
     c.start(APP.replace('id="web-monitor"', 'id="web-monitor" enabled="false"'))
-    assert list_problems(c) == {"pcmk-monitor-disabled": "warning"}
-    assert c.execute(Action(verb="maintenance-off", group="app")).ok and list_problems(c) == {}
+    assert list_problems(c) == {"pcmk-monitor-disabled": "warning"}  # ClusterLabs/pcs#604
+    c.run("crm_resource --resource web --meta --set-parameter is-managed --parameter-value false")
+    c.run(SET_META.format("maintenance", "true"))
+    end = Action(verb="maintenance-off", group="app")
+    (warning,) = c.plan(end).warnings
+    assert warning.code == "pcmk-left-unmanaged"
+    assert c.execute(end).ok and not c.find("nvpair[@name='maintenance']")
+    assert c.find("nvpair[@name='is-managed'][@value='false']") and c.find("op[@enabled='false']")
+    assert c.plan(end).unchanged == warning
 
 
 def test_start_overrides_duplicate_and_default_target_roles(c: SteppedCluster) -> None:

@@ -25,6 +25,20 @@ REQUIREMENTS = [
 NODES = ("node1", "node2", "node3")
 START_TIMEOUT_S = 60.0
 BOOT_COMMAND = (sys.executable, "-m", "hbcore.lab.pacemaker")
+WEBHOOK_URL = "http://127.0.0.1:8099/"
+WEBHOOK_LOG = "/tmp/webhook.log"
+_WEBHOOK = """from http.server import *
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+HTTPServer(("127.0.0.1", 8099), Handler).serve_forever()"""
+
+
+def start_webhook(c: Cluster) -> None:
+    """Accept alerts at `WEBHOOK_URL` on node1, and log the requests to `WEBHOOK_LOG` there."""
+    c.run("node1", "sh", "-c", f'setsid "$0" -c "$1" >{WEBHOOK_LOG} 2>&1 &', sys.executable, _WEBHOOK)
 
 
 def crm_mon(c: Cluster, node: str = "node1") -> str:

@@ -6,6 +6,7 @@ import json
 import os
 import pty
 import select
+import shlex
 import shutil
 import stat
 import subprocess
@@ -19,6 +20,7 @@ import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.requests.config_files import InstallFiles
+from hbcore.messages import format_message
 from tests.support.api.sshd import HBCTL, TIMEOUT_S, SshNode
 from tests.support.paths import ROOT
 
@@ -35,6 +37,7 @@ class ConfigPair:
     def __init__(self, node: SshNode) -> None:
         self.place = node
         self.here, self.there = node.dir / "here", node.dir / "there"
+        self.remote_command = ""  # replaces hbctl on node1
         for folder in (self.here, self.there):
             folder.mkdir()
             self.write(folder, "ha.cf", HA_CF)
@@ -56,7 +59,7 @@ class ConfigPair:
             "HBCORE_NODE": "here.example",
             "HBCORE_CONFIG": str(self.here),
             "HBCORE_SSH_CONFIG": str(self.place.config),
-            "HBCORE_REMOTE": remote,
+            "HBCORE_REMOTE": self.remote_command or remote,
             "HBCORE_RUNTIME": str(runtime),
             "XDG_STATE_HOME": str(self.place.dir / "state"),
         }
@@ -267,3 +270,16 @@ def test_shared_secrets_are_copied_only_to_a_node_that_needs_them(pair: ConfigPa
     assert result.returncode == 0, result
     copied = {path.name: (path.read_text(), path.stat().st_mode & 0o777) for path in pair.there.glob("secrets/*")}
     assert copied == dict.fromkeys([] if is_witness else ["pdu", "db"], (f"{KEY}\n", 0o600))
+
+
+@pytest.mark.needs("crm_mon", "unshare")
+def test_pacemaker_host_is_refused_with_the_way_to_disable_it(pair: ConfigPair) -> None:
+    # A host is recognized by pacemakerd's socket. The network namespace hides it from other tests.
+    listen = (
+        "import os, socket, sys; s = socket.socket(socket.AF_UNIX); s.bind(chr(0) + 'pacemakerd'); "
+        "s.set_inheritable(True); os.execvp(sys.argv[1], sys.argv[1:])"
+    )
+    prefix = shlex.join(["unshare", "--map-root-user", "--net", sys.executable, "-c", listen])
+    pair.remote_command = f"{prefix} env HBCORE_NODE=node1 HBCORE_RUNTIME={pair.place.dir / 'run'} {HBCTL}"
+    result = pair.run("--dry-run")
+    assert result.returncode == 1 and format_message("setup-pacemaker", node="node1") in result.stderr, result

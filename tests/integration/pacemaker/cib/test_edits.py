@@ -198,5 +198,14 @@ def test_setting_succeeds_only_if_its_preview_comes_true(tmp_path: Path, monkeyp
     assert c.hbctl("config set symmetric-cluster --unset") == 1 and not c.locate("web")
 
 
+def test_mandatory_constraint_is_weakened_only_with_a_score(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    c = FileCluster(tmp_path, monkeypatch, "", DB + WEB)
+    for line in ("constraint add web prefers-apart db", "constraint add web prefers node1"):
+        c.change(f"{line} --score INFINITY")
+        assert c.refuse(line) == "pcmk-constraint-mandatory"
+        c.change(f"{line} --score 50")
+    assert [item.get("score") for item in c.find("constraints/*")] == ["-50", "50"]
+
+
 def test_configuration_history_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert FileCluster(tmp_path, monkeypatch).refuse("config history") == "command-needs-hbcored"
