@@ -166,6 +166,7 @@ def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
 
 ROWS_PER_KIND = 2
 # test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
+# They only preview group.test, whose request is applied below.
 APPLIED_ACTIONS = {
     "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
     "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
@@ -225,8 +226,8 @@ async def test_tui_actions_are_tested_elsewhere_or_hidden_and_refused(c: Cluster
         for section in app.get_view(ConfigurationTab).sections:
             app.get_view(ConfigurationTab).show_section(section)
             await try_all_rows(tui, untried)
-        print("not reached by a key:", *untried)
-        assert untried.keys().isdisjoint({"group.check", "node.add", "link.add"})
+        # The others have no key, or need a row that this cluster lacks.
+        assert not [name for name in untried if name.startswith(("group.check", "node.add", "link.", "fencing."))]
 
 
 # -- Commands that change the shared cluster ---------------------------------------------------------------------------

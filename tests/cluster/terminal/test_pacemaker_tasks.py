@@ -417,3 +417,18 @@ def test_18_member_is_deleted(c: SampleCluster, tmux: Tmux) -> None:
         tmux.type_name(m[1])
     apply(tmux, "stop web node1")
     assert not c.read_cib("primitive[@id='web']") and c.locate("disk") == ["node1"]
+
+
+def test_19_failover_is_previewed_and_a_node_is_fenced_from_its_tab(c: SampleCluster, tmux: Tmux) -> None:
+    """`crm_simulate --node-fail` and `pcs stonith fence`."""
+    open_form(tmux, "T", "app")
+    tmux.shows("$ hbctl group test app", "y Apply")
+    tmux.close_dialog()
+    tmux.select("node1")
+    tmux.press("D")
+    tmux.until(lambda screen: bool(re.search("move +app +node1 →", screen)))
+    tmux.press_until("4", lambda screen: "RUNS ON" in screen)
+    open_form(tmux, "F", "node2")
+    tmux.type_name("node2")
+    apply(tmux)
+    assert c.read_mon("fence_history/fence_event[@target='node2'][@status='success']")
