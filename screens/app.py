@@ -23,6 +23,7 @@ from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Role
 from hbcore.messages import format_message
+from hbcore.messages.coded_text import get_argument
 from hbtui import keymap, settings, theme
 from hbtui.demo import Demo
 from hbtui.settings import TuiSettings
@@ -396,7 +397,8 @@ class HbApp(BaseApp):
         for hidden in (*self.view.ACTIONS, *self.global_actions):
             is_meant = hidden.mutates and key in self.get_keys(hidden) and hidden.applies_to_selection(self)
             if is_meant and (refusal := describe_restriction(hidden.requires)):
-                self.notify(refusal.text, severity="warning")
+                alternative = get_argument(refusal.coded, "alternative")  # it goes first, to fit the message row
+                self.notify(format_message("tui-blocked-backend", alternative=alternative), severity="warning")
                 return
 
     def action_perform(self, action_id: str) -> None:

@@ -27,6 +27,7 @@ _ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited 
 DataArgument = Literal[
     "action",
     "address",
+    "alternative",
     "by",
     "cause",
     "detail",

@@ -552,3 +552,10 @@ async def test_only_the_actions_of_the_backend_are_offered() -> None:
         await tui.press("B")
         assert (await tui.wait_for_preview()).operation.command == Action(verb="group-ban", group=GROUP, node=NODE1)
         await tui.press("escape")
+
+
+async def test_alternative_to_a_key_of_the_other_backend_fits_the_message_row() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.select(f"group:{healthy_status().groups[0].name}")
+        await tui.press("B")
+        await tui.shows("`hbctl group move GROUP NODE`")

@@ -27,6 +27,7 @@ MESSAGES: dict[str, str] = {
     "tui-stay-for": "for",
     # Why an action is disabled
     "tui-action-not-offered": "This action does not apply to the current view or selection.",
+    "tui-blocked-backend": "Use `{alternative}`. The cluster's backend does not support this action.",
     "tui-blocked-maintenance": "{group} is in maintenance.",
     "tui-blocked-running": "{group} is already running.",
     "tui-blocked-stopped": "{group} is already stopped.",
