@@ -461,6 +461,8 @@ def _explain_no_arrival(action: Action, now: Observation) -> Message:
     reason = find_placement_blocker(causes, names, node, promoted=is_promotion) or (
         causes.cluster_blocker.coded if causes.cluster_blocker else coded("pcmk-ineligible-scores")
     )
+    if is_promotion and any(item.name == node and item.state == "standby" for item in now.status.nodes):
+        reason = coded("pcmk-replica-in-standby", group=group.name, node=node)  # even the undo of a standby must wait
     code = "pcmk-would-not-promote" if is_promotion else "pcmk-would-not-move"
     return make_message(code, group=group.name, node=node, reason=reason)
 

@@ -47,6 +47,8 @@ MESSAGES: dict[str, str] = {
     "pcmk-ineligible-offline": "{node} is offline",
     "pcmk-ineligible-joining": "{node} is still joining",
     "pcmk-ineligible-shutdown": "{node} is shutting down",
+    "pcmk-replica-in-standby": "{node} is in standby, so its replica is stopped. Run `hbctl online {node}`, and once "
+    "the replica has caught up, `hbctl group promote {group} {node}`",
     "pcmk-ineligible-maintenance": "{node} is in maintenance mode",
     "pcmk-ineligible-standby": "{node} is in standby",
     "pcmk-ineligible-unhealthy": "{node} has health status red",

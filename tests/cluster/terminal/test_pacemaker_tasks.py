@@ -374,19 +374,23 @@ def test_16_node_maintenance_override_and_undo(c: SampleCluster, tmux: Tmux) -> 
     tmux.shows("M End maintenance")
     act(tmux, "node2", "M")
     assert not c.read_mon("nodes/node[@maintenance='true']")
+    open_form(tmux, "u")
+    apply(tmux)
+    assert c.read_mon("nodes/node[@name='node2'][@maintenance='true']")
+    tmux.press_until("r", lambda screen: "OVERRIDE" in screen)
+    open_form(tmux, "c")
+    apply(tmux)
+    assert not c.read_mon("nodes/node[@maintenance='true']")
+    tmux.press_until("1", lambda screen: "UPTIME" in screen)
 
     act(tmux, "app", "s", "move app node1 →")
     assert c.locate("web") in (["node2"], ["node3"])
     open_form(tmux, "u")
-    apply(tmux, "→ node1")
-    assert c.locate("web") == c.locate("db", "Promoted") == ["node1"] and not c.read_cib("rsc_location")
-
-    c.run("crm_resource --resource app --ban --node node3")
-    tmux.shows("banned")
-    tmux.press_until("r", lambda screen: "OVERRIDE" in screen)
-    open_form(tmux, "c")
-    apply(tmux)
-    assert not c.read_cib("rsc_location")
+    tmux.shows("Refused", "hbctl online node1")  # the former primary may be stale
+    tmux.close_dialog()
+    open_form(tmux, "f")
+    apply(tmux, "online node1")
+    assert not c.read_mon("nodes/node[@standby='true']")
 
 
 def test_17_alert_recipient_is_added_changed_tested_and_removed(c: SampleCluster, tmux: Tmux) -> None:
@@ -410,12 +414,7 @@ def test_17_alert_recipient_is_added_changed_tested_and_removed(c: SampleCluster
 def test_18_member_is_deleted(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs resource delete`."""
     expand(tmux, "app")
-    open_form(tmux, "DC", "web")
-    tmux.shows("$ hbctl", "stop")
-    print(tmux.screen())
-    if m := re.search(r"Type (\S+) ", tmux.screen()):
-        tmux.type_name(m[1])
-    apply(tmux, "stop web node1")
+    act(tmux, "web", "DC", "stop web node1")
     assert not c.read_cib("primitive[@id='web']") and c.locate("disk") == ["node1"]
 
 
