@@ -378,7 +378,8 @@ class _Replay:
                 yield OutageStep(event.at, "unobserved", event.node, event.subject)
             elif code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
                 is_off = get_argument(event.coded, "state") == "success"
-                yield OutageStep(event.at, "fenced" if is_off else "fence-failed", event.subject, text=event.text)
+                at = event.at // 1  # the starts that follow it are recorded in whole seconds
+                yield OutageStep(at, "fenced" if is_off else "fence-failed", event.subject, text=event.text)
             elif code in ("pcmk-done", "pcmk-failed") and (group := get_argument(event.coded, "group")):
                 yield from _convert_operation(event, str(group))
 

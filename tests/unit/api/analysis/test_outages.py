@@ -234,11 +234,23 @@ def test_pacemaker_move_lasts_until_the_last_start_has_finished() -> None:
     assert find_outages(events, status(200.0, "started", "node2", kind="group", resources=[])) == [outage]
 
 
+def test_pacemaker_fencing_precedes_a_start_in_the_same_second() -> None:
+    events = [
+        operation(10.0, "node1", "start", "apache2"),
+        event(54.3, "node1", "pcmk-fenced", "node1", action="reboot", by="node2", state="success"),
+        operation(54.0, "node2", "start", WEB),
+        operation(54.0, "node2", "start", "apache2", seconds=1),
+        event(54.8, "node2", "pcmk-peer-lost", "node1"),
+    ]
+    current = status(56.0, "started", "node2", kind="group", lost=True)
+    assert summarize(events, current) == [("node-lost", 54.0, 55.0, True)]
+
+
 @pytest.mark.parametrize("is_loss_logged", [True, False])
 def test_pacemaker_node_loss_is_a_lower_bound(is_loss_logged: bool) -> None:
     events = [
         operation(10.0, "node1", "start", "apache2"),
-        *([event(50.0, "node3", "peer-lost", "node1")] if is_loss_logged else []),
+        *([event(50.0, "node3", "pcmk-peer-lost", "node1")] if is_loss_logged else []),
         event(53.0, "node1", "pcmk-fenced", "node1", action="reboot", by="node2", state="success"),
         operation(54.0, "node2", "start", WEB),
         operation(54.0, "node2", "start", "apache2", seconds=1),
