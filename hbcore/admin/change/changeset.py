@@ -473,7 +473,8 @@ class Changeset(Struct, frozen=True):
         for name in self.removed_groups:
             self.rollout.await_removed(name)
         for name, move in self._list_disturbed_groups(self.rollout).items():
-            self.rollout.await_started(name, report_progress, move)
+            dropped = _list_resource_names(self.before, name) - _list_resource_names(self.after, name)
+            self.rollout.await_started(name, report_progress, move, dropped)
 
     def _list_disturbed_groups(self, rollout: Rollout) -> dict[str, PlannedEffect | None]:
         """Return the groups that start, and the running ones that change or move, each with its move, if any.
@@ -495,6 +496,11 @@ class Changeset(Struct, frozen=True):
             elif group.name in running and (group.name in self.concerned or not has_same_resources(old, group)):
                 disturbed[group.name] = None
         return disturbed
+
+
+def _list_resource_names(files: FileContents, name: str) -> set[str]:
+    """Return the names of a group's enabled resources."""
+    return {item.name for group in parse_draft(files).groups if group.name == name for item in group.resources}
 
 
 def prepare(

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from functools import partial
@@ -43,7 +43,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.engine.operator.config_forecast import ProposedGroups
 from hbcore.engine.policy import admission
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.messages.coded_text import add_remedy, coded, join_reasons, join_sentences
+from hbcore.messages.coded_text import add_remedy, coded, get_argument, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
 from hbcore.model.config_sync import is_ancestor
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange
@@ -212,11 +212,12 @@ class Rollout:
         return sorted(effects, key=lambda effect: EFFECT_ORDER.index(effect.kind))
 
     def await_started(
-        self, name: str, report_progress: Callable[[str], object], move: PlannedEffect | None = None
+        self, name: str, report_progress: Callable[[str], object], move: PlannedEffect | None, dropped: Container[str]
     ) -> None:
         """Wait until a newly loaded group has started, passing a text to `report_progress` now and then.
 
-        If the change moves the group, it also waits for that `move`.
+        If the change moves the group, it also waits for that `move`. `dropped` names the resources that the change
+        has removed or disabled.
 
         The wait ends at the first failed start. The group's state would not show that reliably: the nodes retry in
         turn, so a group whose start fails slowly is always "starting" somewhere.
@@ -229,7 +230,7 @@ class Rollout:
         while (group := _find_group(status := local_daemon.get_status(), name)) is not None:
             events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
-            if (failure := find_start_failure(events, name, self._earlier_events)) is not None:
+            if (failure := find_start_failure(events, name, self._earlier_events, dropped)) is not None:
                 raise ControlError(
                     "group-not-started",
                     state="failed",
@@ -601,13 +602,15 @@ def has_moved(group: GroupStatus, move: PlannedEffect) -> bool:
 
 
 def find_start_failure(
-    events: Iterable[ClusterEvent], group: str, earlier: Sequence[ClusterEvent]
+    events: Iterable[ClusterEvent], group: str, earlier: Sequence[ClusterEvent], dropped: Container[str]
 ) -> ClusterEvent | None:
     """Return the first failed start of the group that is not among the `earlier` events, or None.
 
-    Those may belong to a deleted group of the same name. The nodes' clocks are not compared.
+    Those may belong to a deleted group of the same name. The nodes' clocks are not compared. The start of a
+    `dropped` resource began before the change, so its failure does not count either.
     """
     failures = (event for event in events if (event.code, event.subject) == ("start-failed", group))
+    failures = (event for event in failures if (get_argument(event.coded, "resource") or "") not in dropped)
     return next((event for event in failures if event not in earlier), None)
 
 

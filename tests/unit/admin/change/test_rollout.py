@@ -16,9 +16,16 @@ def make_event(node: str, code: str, subject: str = "") -> ClusterEvent:
 
 def test_only_a_failure_of_the_group_since_the_reload_counts() -> None:
     earlier = [make_event("a", "start-failed", "web")]
-    assert find_start_failure([*earlier, make_event("a", "start-failed", "db")], "web", earlier) is None
+    assert find_start_failure([*earlier, make_event("a", "start-failed", "db")], "web", earlier, ()) is None
     failure = make_event("b", "start-failed", "web")
-    assert find_start_failure([*earlier, failure], "web", earlier) is failure
+    assert find_start_failure([*earlier, failure], "web", earlier, ()) is failure
+
+
+def test_failure_of_a_resource_that_the_change_drops_does_not_count() -> None:
+    message = make_message("start-failed", group="web", resource="mysql", detail="no space left")
+    failure = replace(make_event("a", "start-failed", "web"), text=message.text, text_ref=message.text_ref)
+    assert find_start_failure([failure], "web", [], {"mysql"}) is None
+    assert find_start_failure([failure], "web", [], {"httpd"}) is failure
 
 
 def test_reasons_of_a_waiting_group_are_separated() -> None:
