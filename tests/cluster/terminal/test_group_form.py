@@ -146,11 +146,12 @@ def test_tutorial_group_of_four_needs_an_address_a_disk_and_an_accepted_risk(tmp
                 assert c.run(node, "ln", "-s", str(device), DISK).code == 0
             group_form.open_wizard(tmux)
             tmux.press(*group_form.list_keys("site", VIP, DISK))
-            tmux.shows("--unfenced-disk", seconds=group_form.APPLY_TIMEOUT_S)
+            tmux.shows("─ Add ", "--unfenced-disk", seconds=group_form.APPLY_TIMEOUT_S)
             assert read_files(c, "haresources") == {""}
-            tmux.press("Escape")
-            tmux.click("Unfenced disk")
-            tmux.press("Right", "C-r")
+            tmux.press_until("Escape", lambda screen: "Unfenced disk" in screen)
+            tmux.press_until("Down", lambda screen: "> Group check" not in screen)
+            tmux.fill({"Unfenced disk": "accept"})
+            tmux.press("C-r")
             group_form.apply_review(tmux)
             until(lambda: list_groups(c) == {"site": [VIP, "Filesystem", "mysql", "apache2"]}, 90)
             until(lambda: "<title>0 posts</title>" in fetch_page(c, "index.php"), 20)
