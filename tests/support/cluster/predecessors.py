@@ -141,6 +141,8 @@ class ObservedPair:
 
     def list_calls(self, node: str) -> list[str]:
         """Return the node's script calls since the current step began, except for `status`."""
+        if node not in self._powered:
+            return []  # the lab takes the links down just before it ends the processes, which may still react to that
         return self._read_log(node)[self._seen_calls[node] :]
 
     def run(self, node: str, script: str) -> str:
