@@ -134,7 +134,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
     world.machines[0].request_shutdown()
     (incident,) = collect_alerts(world, 30, planned=("node2",), sender=1)
     assert world.active_nodes("mysqld0") == []
-    assert (incident.key, list_codes(incident)) == ("group mysqld0", [GROUP_DOWN])
+    assert (incident.key, list_codes(incident)) == ("group mysqld0", [GROUP_DOWN, "health-standby"])
 
 
 @pytest.mark.system

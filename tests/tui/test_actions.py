@@ -157,9 +157,11 @@ async def test_failure_and_refusal_stay_open_with_their_reasons() -> None:
 @pytest.mark.system
 async def test_failed_command_is_undone_from_its_dialog(monkeypatch: pytest.MonkeyPatch) -> None:
     async def fail_first(command_id: int, timeout_s: float) -> SettleResult:
-        return SettleResult(done=True, ok=command_id > 1, messages=[])
+        result = await wait_settled(command_id, timeout_s)  # or the move would overwrite the states set below
+        return SettleResult(done=result.done, ok=command_id > 1, messages=[])
 
     async with running_tui(NARROW) as tui:
+        wait_settled = tui.cluster.wait_settled
         monkeypatch.setattr(tui.cluster, "wait_settled", fail_first)
         await tui.select(NODE1_ROW)
         await tui.press("s", "y")
