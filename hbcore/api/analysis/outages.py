@@ -128,6 +128,7 @@ class OutageStep(Struct, frozen=True):
         text: The reason or the failure in words.
         silence_s: For "lost", the time since the node's last heartbeat; 0 if that is unknown, as with Pacemaker.
         last_resource: For a failed stop and Pacemaker's operations, the group's last enabled resource at that time.
+        title: With hbcored, the group's display name at that time.
     """
 
     at: float
@@ -140,6 +141,7 @@ class OutageStep(Struct, frozen=True):
     text: str = ""
     silence_s: float = 0.0
     last_resource: str = ""
+    title: str = ""
 
 
 class Outage(Struct, frozen=True, kw_only=True):
@@ -304,6 +306,7 @@ def _convert_group_event(event: ClusterEvent) -> OutageStep:
         reason=_get_nested_code(event, "why").removeprefix("cause-"),
         text=str(get_argument(message, "why") or event.text),
         last_resource=str(get_argument(message, "last") or ""),
+        title=str(get_argument(message, "group") or ""),
     )
 
 
@@ -386,7 +389,7 @@ class _Replay:
     def add(self, step: OutageStep) -> None:
         loss = self._losses.get((step.node, step.peer))
         if step.group:
-            self._add_group_step(self._histories.setdefault(step.group, _GroupHistory()), step)
+            self._add_group_step(self._get_history(step), step)
         elif step.kind == "lost":
             if loss is None or loss.rejoined_at is not None:
                 self._losses[step.node, step.peer] = _Loss(step)
@@ -397,6 +400,18 @@ class _Replay:
             self._boots[step.node] = step
         else:
             self._fence_steps.setdefault(step.node, []).append(step)
+
+    def _get_history(self, step: OutageStep) -> _GroupHistory:
+        """Return the history of the step's group.
+
+        A new first resource gives a group another ID while it is omitted. Its name shows that it is the same group.
+        """
+        if step.title and step.kind in ("running", "start-failed"):
+            for group, history in self._histories.items():
+                if any(item.reason == "omitted" and item.title == step.title for item in history.steps):
+                    self._histories[step.group] = self._histories.pop(group)
+                    break
+        return self._histories.setdefault(step.group, _GroupHistory())
 
     def _add_group_step(self, history: _GroupHistory, step: OutageStep) -> None:
         if step.kind == "answering":

@@ -197,7 +197,7 @@ def _format_totals(outages: Sequence[Outage], status: ClusterStatus) -> Iterator
     by_group: dict[str, list[Outage]] = {}
     for outage in outages:
         if outage.is_confirmed:
-            by_group.setdefault(outage.group, []).append(outage)
+            by_group.setdefault(outage.title, []).append(outage)
     for items in by_group.values():
         planned = [outage for outage in items if outage.is_planned and not status.is_pacemaker]
         yield format_message(

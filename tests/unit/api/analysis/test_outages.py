@@ -62,6 +62,19 @@ def test_failover_is_dated_from_the_last_heartbeat_without_the_lost_nodes_events
     assert not outage.is_lower_bound
 
 
+def test_new_address_and_its_undo_are_two_short_restarts() -> None:
+    other = "192.168.100.105"
+    events = [
+        STARTED,
+        event(100.0, "node1", "group-stopping", why="omitted"),
+        event(101.0, "node1", "group-started", "192.168.100.110", group="db"),
+        event(102.0, "node1", "group-started", other),
+        event(200.0, "node1", "group-stopping", other, why="omitted"),
+        event(203.0, "node1", "group-started"),
+    ]
+    assert summarize(events, RUNNING) == [("restart", 100.0, 102.0, False), ("restart", 200.0, 203.0, False)]
+
+
 @pytest.mark.parametrize("moved_at", [90.0, 99.9])
 def test_loss_of_a_node_that_has_not_reported_its_start_is_not_part_of_the_move(moved_at: float) -> None:
     move = [event(10.0, "node2", "group-started"), event(moved_at, "node2", "moving", to="node1", why="failback")]
