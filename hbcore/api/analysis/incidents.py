@@ -763,7 +763,7 @@ class _Narrator:
         return None
 
     def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
-        """Return the actions after the first, and the alarms' remedies that none of the actions repeats."""
+        """Return the secondary actions, and each alarm's remedy unless an action already covers it."""
         steps = []
         for action in actions[1:]:
             if action.command in action.text.text:
