@@ -475,7 +475,7 @@ class EditScenario:
         groups = newest.config.groups
         known = Counter(group.name for peer in victim.peers for group in peer.config.groups)
         if world.config.uses_majority and any(2 * known[group.name] <= len(self.nodes) for group in groups):
-            for node in self.nodes:  # a node must fetch a new group before it can vote for it (docs/guide/limits.md)
+            for node in self.nodes:  # a node must fetch a new group before it can vote for it (known-defects.md)
                 node.has_tunnel = True
         recovery.require_stable(
             world, lambda: all(any(is_serving(peer, group) for peer in victim.peers) for group in groups)

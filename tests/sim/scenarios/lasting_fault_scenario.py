@@ -260,7 +260,7 @@ def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[Gro
     config = world.config
     weights = {_dead_server: 3.0, _departed_server: 1.0, _dead_hbcored: 1.0, _broken_service: 2.0}
     weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
-    # A node that is in contact is not fenced for a group with a delayed failover (docs/guide/limits.md).
+    # A node that is in contact is not fenced for a group with a delayed failover (docs/guide/resources.md).
     is_fenceable = (config.fencing or config.watchdog) and not any(group.takeover_delay_ns for group in config.groups)
     if is_fenceable and any(group.exclusive for group in config.groups):
         weights |= {_missing_agent: 4.0, _unstoppable_database: 8.0}
@@ -296,7 +296,7 @@ def _needs_confirmation(victim: SimMachine) -> bool:
 
 
 def _has_booted_deaf(machine: SimMachine) -> bool:
-    """True if the node sends heartbeats, but has never received one. docs/guide/limits.md says to power it off."""
+    """True if the node sends heartbeats, but has never received one. known-defects.md says to power it off."""
     if machine.engine is None or any(peer.heard_ns for peer in machine.engine.state.peers.values()):
         return False
     return machine.world.network.has_heartbeat_path(machine.index, machine.peers[0].index)

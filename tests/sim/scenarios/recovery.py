@@ -117,7 +117,7 @@ def end_overrides(world: SimWorld) -> bool:
 def disable_unstoppable_services(world: SimWorld) -> bool:
     """Disable the services that start at boot if a node has failed to stop such a copy, and return True if so.
 
-    That node is otherwise fenced after every boot (docs/guide/limits.md). A partly running group whose start has
+    That node is otherwise fenced after every boot (known-defects.md). A partly running group whose start has
     failed needs no intervention, because the node does not adopt it again.
     """
     is_blocked = any(
@@ -133,7 +133,7 @@ def disable_unstoppable_services(world: SimWorld) -> bool:
 
 
 def reset_unprobed_node(machine: SimMachine) -> None:
-    """Disable a service that has started at boot beside a missing agent, and reset the node (docs/guide/limits.md)."""
+    """Disable a service that has started at boot beside a missing agent, and reset the node (known-defects.md)."""
     if machine.engine is None:
         return
     started = {name for name, _ in machine.kernel.services & machine.world.enabled_services}
@@ -146,7 +146,7 @@ def reset_unprobed_node(machine: SimMachine) -> None:
 
 
 def power_off_obstructing_node(machine: SimMachine) -> None:
-    """Power off a deaf or mute node of a pair whose new daemon keeps a non-exclusive group (docs/guide/limits.md)."""
+    """Power off a deaf or mute node of a pair whose new daemon keeps a non-exclusive group (known-defects.md)."""
     if machine.engine is None or machine.config.uses_majority:
         return
     has_path = machine.world.network.has_heartbeat_path

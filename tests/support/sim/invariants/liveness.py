@@ -107,7 +107,7 @@ class LivenessChecker:
             return []  # diverged histories need an operator (docs/decisions/0047, rule 3)
         voters = [one for one in live if any(known.name == group.name for known in one.config.groups)]
         if config.uses_majority and 2 * len(voters) <= len(members):
-            return []  # docs/guide/limits.md: a node cannot vote for a group that its version lacks
+            return []  # known-defects.md: a node cannot vote for a group that its version lacks
         candidates = [one for one in live if one.config.version == config.version and self.can_run(one, group)]
         if group.takeover_delay_ns and len(candidates) < len(group.prefer):
             return []
@@ -117,7 +117,7 @@ class LivenessChecker:
         if needs_fencing and not all(_can_be_fenced(one, config) for one in members if one not in live):
             return []
         if not config.uses_majority and not group.addresses and all(machine.powered for machine in members):
-            return []  # docs/guide/limits.md: the peer is up without hbcored
+            return []  # known-defects.md: the peer is up without hbcored
         if config.uses_majority:
             return candidates
         return [machine for machine in candidates if not self._must_await_peer(machine, group)]
