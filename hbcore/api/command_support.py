@@ -1,4 +1,4 @@
-"""The backends on which each hbctl command works. A command that is not declared here is refused.
+"""The backends on which each hbctl command works, and whether it is stable. An undeclared command is refused.
 
 Actions, administrative requests and TUI actions each name their command. The refusals of the servers and of hbctl, the
 help, the TUI's keys and the table in docs/guide/pacemaker.md all follow from `COMMAND_SUPPORT`. An option that only one
@@ -140,6 +140,21 @@ COMMAND_SUPPORT = {
     "stdio": BOTH,
     "replay": BOTH,
 }
+
+# The commands that docs/reference/stability.md promises to keep. All others are provisional, and their help says so.
+# From version 1.0 on, a command can be added here but not removed.
+STABLE_COMMANDS = (
+    "status", "events", "health", "metrics", "version", "standby", "online", "takeover", "maintenance",
+    "cluster start", "cluster stop",
+    "node list", "node show", "node fence",
+    "group list", "group show", "group start", "group stop", "group restart", "group move", "group unpin",
+    "group cleanup",
+    "resource list", "resource show", "resource restart", "resource cleanup",
+    "fence confirm",
+    "config check", "config apply", "config set",
+    # Files that outlive an upgrade call these: hbcored's unit, DRBD's configuration and authorized_keys.
+    "system reload", "drbd fence-peer", "stdio",
+)  # fmt: skip
 
 # The command of each `Action.verb`.
 VERB_COMMANDS = {

@@ -49,7 +49,8 @@ def _render_commands() -> Iterator[str]:
                 if path.split()[0] == name:
                     yield from _render_command(path, page, described)
     yield "## Internal commands"
-    yield _render_list((f"hbctl {path}", tree.load_command(path).describe().description) for path in tree.HIDDEN)
+    for path in tree.HIDDEN:
+        yield from (f"### hbctl {path}", _escape(tree.load_command(path).describe().description))
 
 
 def _render_command(path: str, page: HelpPage, described: dict[Row, str]) -> Iterator[str]:

@@ -20,6 +20,7 @@ import click
 from hbcore.admin.metrics import prometheus
 from hbcore.alerts.compose import AlertKind
 from hbcore.api.analysis.alarms import ALARMS
+from hbcore.api.command_support import STABLE_COMMANDS
 from hbcore.cli import hbctl, output, tree
 from hbcore.cli.operate import health
 from hbcore.config import yaml_schema
@@ -29,12 +30,10 @@ from tests.support.api.metrics_status import full_status, sample_director
 
 Names = tuple[str, Iterable[str]]  # a subject and some of its names
 
-UNSTABLE_COMMANDS = ("cluster migrate pacemaker", "replay")
 ENUMERATED_LABELS = ("state", "level", "severity")
 JSON_COMMANDS = (
     "status", "events", "health", "version", "node list", "node show", "group list", "group show vip", "resource list",
-    "resource show httpd", "resource logs httpd", "link list", "lb status", "agent list", "agent show Filesystem",
-    "standby --yes", "standby --dry-run", "group show missing",
+    "resource show httpd", "standby --yes", "standby --dry-run", "group show missing",
 )  # fmt: skip
 JSON_FILE_COMMANDS = ("config check {}", "config set deadtime 2 --local --dry-run --config {}")
 CONFIG_FILES = {
@@ -66,9 +65,7 @@ def _walk_schema(schema: Any, path: str) -> Iterator[Names]:
 
 
 def list_commands() -> Iterator[Names]:
-    for path in tree.COMMANDS:
-        if path in UNSTABLE_COMMANDS:
-            continue
+    for path in STABLE_COMMANDS:
         params = [param for param in tree.load_command(path).params if not getattr(param, "hidden", False)]
         arguments = [param for param in params if isinstance(param, click.Argument)]
         yield f"hbctl {path}", [f"required={sum(param.required for param in params)}"]
