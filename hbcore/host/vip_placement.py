@@ -6,7 +6,6 @@ same input always gives the same placement.
 
 from __future__ import annotations
 
-import difflib
 import functools
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address
@@ -16,7 +15,6 @@ from msgspec import Struct
 from hbcore.model.config import Address
 
 MAX_LABEL_CHARS = 15  # IFNAMSIZ - 1
-_DIGITS = "0123456789"
 _CACHE_SIZE = 4096  # parsing with ipaddress is slow, and every snapshot has the same addresses
 
 
@@ -173,14 +171,14 @@ def resolve(
         labels: The label allocator of each interface, by index.
 
     Returns:
-        The placement, or a failure with the code address-no-device, address-no-device-near, address-no-subnet,
-        address-no-prefix, address-device-down or address-on-port.
+        The placement, or a failure with the code address-no-device, address-no-subnet, address-no-prefix,
+        address-device-down or address-on-port.
     """
     interface: HostInterface | None
     if device := address.device:
         interface = by_name.get(device)
         if interface is None:
-            return _build_no_device_failure(device, by_index.values())
+            return PlacementFailure("address-no-device", (("device", device),))
         base = _select_base(address.ip, base_addresses[interface.index], by_index)
     else:
         candidates = [
@@ -251,27 +249,8 @@ def _select_base(
     return min(matches, key=lambda a: (-a.prefix, not by_index[a.ifindex].up, a.ifindex, a.secondary), default=None)
 
 
-def suggest_device(device: str, names: Iterable[str]) -> str:
-    """Return the interface name of which `device` is probably a misspelling, or "".
-
-    A name that differs only in its number (br7 and br0) is not suggested, because it refers to a different interface
-    that may appear later.
-    """
-    candidates = [name for name in names if name.rstrip(_DIGITS) != device.rstrip(_DIGITS)]
-    return next(iter(difflib.get_close_matches(device, candidates, n=1, cutoff=0.5)), "")
-
-
-def _build_no_device_failure(device: str, interfaces: Iterable[HostInterface]) -> PlacementFailure:
-    names = [interface.name for interface in interfaces if not interface.loopback]
-    suggestion = suggest_device(device, names)
-    return PlacementFailure(
-        "address-no-device-near" if suggestion else "address-no-device",
-        (("device", device), ("closest", suggestion), ("available", format_names(names))),
-    )
-
-
 def _build_example_args(ip: str) -> tuple[tuple[str, str], ...]:
-    return ("ip", ip), ("bits", "64" if is_ipv6(ip) else "24")
+    return ("ip", ip), ("example", f"{ip}/{64 if is_ipv6(ip) else 24}")
 
 
 def _format_subnets(bases: Iterable[HostAddress], by_index: Mapping[int, HostInterface]) -> str:

@@ -77,10 +77,6 @@ DYNAMIC_CODES: dict[str, set[str]] = {
     "subject-check": {"name"},
     "subject-hook": {"event", "group"},
     "group-no-node": {"value"},
-    "device-missing": {"device", "devices"},
-    "device-missing-near": {"device", "devices", "closest"},
-    "vip-device-missing": {"device", "devices", "ip"},
-    "vip-device-missing-near": {"device", "devices", "ip", "closest"},
 }
 FAILURE_ARGUMENTS = {"option"}  # added by the code that reports a ParseFailure
 

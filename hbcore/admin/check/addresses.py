@@ -11,7 +11,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
-from hbcore.host.net.procfs_net import list_connected_subnets
+from hbcore.host.net.procfs_net import find_subnet_interface, list_connected_subnets
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address
 
@@ -42,7 +42,7 @@ def find_used_addresses(addresses: Iterable[Address], location: str) -> list[Con
     for address in addresses:
         with contextlib.suppress(ValueError):  # Pacemaker's agent also accepts a host name
             ip = ip_address(address.ip)
-            if device := address.device or next((name for subnet, name in subnets if ip in subnet), None):
+            if device := address.device or find_subnet_interface(address.ip, subnets):
                 ips_by_device.setdefault(device, []).append(str(ip))
     return [
         ConfigFinding(

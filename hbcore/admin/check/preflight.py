@@ -6,8 +6,7 @@ block a group's addresses when its owner's lease expires). They also report prot
 could run twice, that follow from the configuration alone (safety.md 4: H3, H6 if the guard is turned off, and H8 if
 stale data is allowed; `hbcore.config.parsers.authkeys` reports H7).
 
-The checks change nothing. Those that may open sockets (users, static and loopback addresses, the guard) run last, and
-only if no error has been found.
+The checks change nothing. Those of users and of the guard run last, and only if no error has been found.
 """
 
 from __future__ import annotations
@@ -17,47 +16,30 @@ import os
 import pwd
 import stat
 from collections.abc import Iterable, Mapping, Sequence
-from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast, units
+from hbcore.admin.check import fence_agents, mounts, network, promotable, secrets, unicast, units
 from hbcore.admin.check.scripts import check_status_action
 from hbcore.agents import metadata, ocf, route
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
-    Subnets,
-    find_master,
-    find_route_interfaces,
-    find_subnet_interface,
-    has_proxy_arp_pvlan,
-    is_ipv6_enabled,
-    list_connected_subnets,
-    list_interfaces,
     list_local_addresses,
-    list_loopback_addresses,
-    list_non_alias_addresses,
-    read_arp_ignore,
-    resolve_altname,
 )
-from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.group_names import name_groups
 from hbcore.model.config import (
-    Address,
     ClusterConfig,
     GroupDef,
     GuardMode,
-    LinkConfig,
     Problem,
     Resource,
     Severity,
@@ -177,7 +159,7 @@ def _add_host_problems(
 ) -> None:
     """Check this node's network, mounts, secrets, fence agents, health checks and hooks."""
     local_config = options.select_local_duties(draft)
-    problems += _check_network(local_config, options.proc)
+    problems += network.find_problems(draft, local_config.groups, options.proc)
     problems += mounts.find_problems(local_config)
     problems += secrets.check_credential(draft, options.config_dir, options.node)
     problems += fence_agents.find_problems(local_config)
@@ -193,7 +175,7 @@ def _add_host_problems(
 
 
 def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, options: _PreflightOptions) -> None:
-    """Run the checks that need a valid configuration. Those that may open sockets are skipped after an error."""
+    """Run the checks that need a valid configuration. Those of users and of the guard are skipped after an error."""
     is_on_node = options.is_on_node(config)
     local_ips = list_local_addresses(options.proc) if is_on_node else ()
     problems += _check_settings(config)
@@ -210,8 +192,6 @@ def _add_valid_config_problems(problems: list[Problem], config: ClusterConfig, o
     if not has_errors(problems):
         problems += _check_respawn_users(config)
     if is_on_node and not has_errors(problems):
-        problems += _check_static_addresses(config, options.proc)
-        problems += _check_loopback_vips(config, options.proc)
         problems += _check_required_guard(options.select_local_duties(config))
 
 
@@ -436,154 +416,7 @@ def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
     return findings.finish()
 
 
-# -- Network and kernel ------------------------------------------------------------------------------------------------
-
-
-def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
-    devices = list_interfaces(proc)
-    subnets = list_connected_subnets(proc)
-    ha_cf = ProblemReport("ha.cf")
-    _check_links(config, devices, subnets, proc, ha_cf)
-    local_ips = list_local_addresses(proc)
-    ping_ips = (ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping))
-    for ip in dict.fromkeys(ping_ips):
-        if ip in local_ips:
-            ha_cf.error(0, "ping-is-local", value=ip)
-    haresources = ProblemReport("haresources")
-    for group in config.groups:
-        _check_group_addresses(config, group, devices, subnets, proc, haresources)
-    return [*ha_cf.finish(), *haresources.finish()]
-
-
-def _check_links(
-    config: ClusterConfig, devices: Sequence[str], subnets: Subnets, proc: Path, findings: ProblemReport
-) -> None:
-    for link in config.links:
-        if not link.is_network:
-            _check_serial_link(link, findings)
-        elif link.device not in devices:
-            suggestion = _suggest_interface(link.device, config, devices, subnets)
-            _report_missing_interface(link.device, suggestion, devices, "device-missing", link.location.line, findings)
-        elif master := find_master(link.device):
-            findings.warning(link.location.line, "device-is-member-port", device=link.device, master=master)
-    for link in config.links:
-        needs_route = link.is_unicast and not _is_target_on_link(link, subnets)
-        if needs_route and link.device not in find_route_interfaces(link.target, proc):
-            findings.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
-
-
-def _check_group_addresses(
-    config: ClusterConfig,
-    group: GroupDef,
-    devices: Sequence[str],
-    subnets: Subnets,
-    proc: Path,
-    findings: ProblemReport,
-) -> None:
-    line = group.location.line
-    unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches
-    for address in group.addresses:
-        device = address.device or find_subnet_interface(address.ip, subnets)
-        if device is None or device not in devices:
-            unplaced_ips.setdefault(device, []).append(address.ip)
-        else:
-            _check_address_reachable(address, device, subnets, proc, line, findings)
-    for device, ips in unplaced_ips.items():
-        names = abbreviate_names(ips)
-        if device is None:
-            findings.warning(line, "vip-no-subnet", ip=names)
-        else:
-            suggestion = _suggest_interface(device, config, devices, subnets)
-            _report_missing_interface(device, suggestion, devices, "vip-device-missing", line, findings, ip=names)
-
-
-def _check_address_reachable(
-    address: Address, device: str, subnets: Subnets, proc: Path, line: int, findings: ProblemReport
-) -> None:
-    """Report the first setting that would keep clients from reaching a virtual IP address on an existing interface."""
-    if master := find_master(device):
-        findings.warning(line, "device-is-member-port", device=device, master=master)
-    elif subnet := _find_narrower_subnet(address, device, subnets):
-        findings.warning(
-            line,
-            "vip-prefix-too-short",
-            ip=address.ip,
-            mask=address.prefix,
-            device=device,
-            subnet=subnet,
-            subnet_prefix=subnet.prefixlen,
-        )
-    elif ":" in address.ip:
-        if not is_ipv6_enabled(device, proc):
-            findings.warning(line, "ipv6-off", ip=address.ip, device=device)
-    elif ignore_mode := _get_silencing_arp_ignore(device, read_arp_ignore(device, proc)):
-        findings.warning(line, "arp-ignore", ip=address.ip, device=device, value=ignore_mode)
-    elif has_proxy_arp_pvlan(device, proc):
-        findings.warning(line, "arp-proxy", ip=address.ip, device=device)
-
-
-def _suggest_interface(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:
-    """Guess the local name of a missing interface, since names vary between hosts and OS releases.
-
-    Prefer the interface whose subnet contains an address configured for the missing one, then one with a similar name.
-    """
-    ips = [link.target for link in config.links if link.is_unicast and link.device == device]
-    ips += [address.ip for group in config.groups for address in group.addresses if address.device == device]
-    return next(filter(None, (find_subnet_interface(ip, subnets) for ip in ips)), "") or vip_placement.suggest_device(
-        device, devices
-    )
-
-
-def _report_missing_interface(
-    device: str, suggestion: str, devices: Sequence[str], code: str, line: int, findings: ProblemReport, **args: str
-) -> None:
-    """Report a missing interface.
-
-    This is only a warning, because a bridge or a slow NIC may appear later and hbcored keeps watching for it. Using an
-    interface's alternative name is an error.
-    """
-    if primary_name := resolve_altname(device):
-        findings.error(line, "device-altname", device=device, primary_name=primary_name)
-        return
-    findings.warning(
-        line,
-        code + "-near" * bool(suggestion),
-        device=device,
-        closest=suggestion,
-        devices=vip_placement.format_names(devices),
-        **args,
-    )
-
-
-def _find_narrower_subnet(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:
-    """Return the subnet of `device` that contains `address` if the address has too short a prefix, otherwise None.
-
-    For example, 10.0.0.5/16 on a /24 network would make hosts outside the real subnet appear to be on-link, instead of
-    being reached through the router.
-    """
-    ip = ip_address(address.ip)
-    subnet = next((net for net, interface in subnets if interface == device and ip in net), None)
-    return subnet if subnet is not None and address.prefix is not None and address.prefix < subnet.prefixlen else None
-
-
-def _is_target_on_link(link: LinkConfig, subnets: Subnets) -> bool:
-    """True if the unicast target is in a subnet of the link's interface, or the interface has no address yet."""
-    interface_subnets = [
-        net for net, device in subnets if device == link.device and (net.version == 6) is (":" in link.target)
-    ]
-    target = ip_address(link.target)
-    return not interface_subnets or target.is_link_local or any(target in net for net in interface_subnets)
-
-
-def _check_serial_link(link: LinkConfig, findings: ProblemReport) -> None:
-    """Check a serial device. A missing one is only a warning, because hbcored keeps waiting for it to be plugged in."""
-    try:
-        if not stat.S_ISCHR(os.stat(link.device).st_mode):
-            findings.error(link.location.line, "serial-not-tty", device=link.device)
-        elif not os.access(link.device, os.R_OK | os.W_OK):
-            findings.warning(link.location.line, "serial-permission-denied", device=link.device)
-    except OSError:
-        findings.warning(link.location.line, "serial-device-missing", device=link.device)
+# -- Kernel ------------------------------------------------------------------------------------------------------------
 
 
 def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
@@ -591,60 +424,6 @@ def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
     if needs_realtime(config.timing) and realtime.probe_scheduling():
         findings.error(0, "fast-needs-realtime")
     return findings.finish()
-
-
-def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """Report virtual IP addresses that are really static addresses of this host. A failover would remove them.
-
-    An address counts as static if it has no alias label (such as eth0:0), and the host has no non-virtual, unlabeled
-    address in the same subnet. IPv6 addresses have no labels, so they are not checked.
-    """
-    findings = ProblemReport("haresources")
-    vips = config.virtual_ips
-    if not vips & list_local_addresses(proc):
-        return ()  # avoids opening a netlink socket
-    try:
-        unaliased = list_non_alias_addresses()
-    except OSError:
-        return ()
-    non_vips = unaliased.keys() - vips
-    subnets = list_connected_subnets(proc)
-    for group in config.groups:
-        for ip in (address.ip for address in group.addresses if address.ip in unaliased):
-            subnet = next((net for net, device in subnets if device == unaliased[ip] and ip_address(ip) in net), None)
-            if subnet is not None and not any(ip_address(other) in subnet for other in non_vips):
-                findings.error(group.location.line, "vip-is-static", ip=ip, device=unaliased[ip], subnet=subnet)
-    return findings.finish()
-
-
-def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """Warn if a virtual IP address is also on lo, as on an LVS real server, and arp_ignore does not hide it.
-
-    This host would then answer ARP requests for the address even while another node runs its group.
-    """
-    findings = ProblemReport("haresources")
-    if not config.virtual_ips & list_local_addresses(proc):
-        return ()  # avoids opening a netlink socket
-    try:
-        loopback_ips = list_loopback_addresses()
-    except OSError:
-        return ()
-    subnets = list_connected_subnets(proc)
-    for group in config.groups:
-        for address in (address for address in group.addresses if address.ip in loopback_ips):
-            device = address.device or find_subnet_interface(address.ip, subnets) or "all"
-            if read_arp_ignore(device, proc) not in ARP_SYSCTL_VALUES["arp_ignore"]:
-                findings.warning(group.location.line, "vip-on-lo", ip=address.ip)
-    return findings.finish()
-
-
-def _get_silencing_arp_ignore(device: str, mode: int) -> int:
-    """Return `mode`, a value of the arp_ignore sysctl, if it suppresses all ARP replies on `device`, otherwise 0.
-
-    Mode 8 always does, and modes 1 and 2 do on lo. A peer that probes an address in use here would then conclude that
-    it is free (safety.md 5).
-    """
-    return mode if mode == 8 or (device == "lo" and mode in (1, 2)) else 0
 
 
 def _check_required_guard(config: ClusterConfig) -> tuple[Problem, ...]:

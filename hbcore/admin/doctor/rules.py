@@ -25,8 +25,6 @@ PROBLEM_FIXES = {
     "fast-needs-realtime": "realtime",
     "device-missing": "device",
     "device-missing-near": "device",
-    "vip-device-missing": "device",
-    "vip-device-missing-near": "device",
     "file-missing": "init",
     "directory-missing": "init",
     "file-unreadable": "root",

@@ -38,6 +38,7 @@ from hbcore.api.requests.provision import (
 )
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.host.net import procfs_net
+from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.services import (
     has_systemd,
     is_virtual_machine,
@@ -69,10 +70,10 @@ def survey_host(request: SurveyHost, context: AdminContext) -> HostSurvey:
 
 
 def _list_subnets() -> Iterator[HostSubnet]:
-    addresses = procfs_net.list_labeled_addresses()  # the kernel lists primary addresses first
+    addresses = read_interfaces().addresses  # the kernel lists primary addresses first; only IPv4 has labels
     for network, device in dict.fromkeys(procfs_net.list_connected_subnets()):
         if device != "lo":
-            own = (ip for label, ip in addresses if label == device and ip_address(ip) in network)
+            own = (item.ip for item in addresses if item.label == device and ip_address(item.ip) in network)
             yield HostSubnet(network=str(network), device=device, ip=next(own, ""))
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Iterator
 from ipaddress import ip_address
@@ -14,9 +13,8 @@ from hbcore.api.requests.real_server import SetUpBackend
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.host.net import real_server as host_setup
-from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.interface_table import InterfaceTable, read_interfaces
 from hbcore.host.net.real_server import RealServerPlan
-from hbcore.host.netlink.dump import NetlinkDumper
 from hbcore.messages.coded_text import coded, join_reasons
 
 
@@ -24,7 +22,7 @@ from hbcore.messages.coded_text import coded, join_reasons
 @plan_pacemaker_change.register
 def plan_setup(request: SetUpBackend, context: AdminContext) -> ChangePlan:
     ip = _parse_vip(request.address)
-    host = asyncio.run(_read_interfaces())
+    host = read_interfaces()
     old = host_setup.load_setup()
     if request.undo:
         new = host_setup.without_address(old, ip)
@@ -39,7 +37,7 @@ def plan_setup(request: SetUpBackend, context: AdminContext) -> ChangePlan:
         if os.geteuid() != 0:
             raise ControlError("not-permitted", coded("lvs-root-only"))
         error_text = host_setup.apply_plan(plan)
-        if remaining := host_setup.plan_changes(old, new, asyncio.run(_read_interfaces())):
+        if remaining := host_setup.plan_changes(old, new, read_interfaces()):
             reason = error_text or join_reasons(step.coded for step in _list_steps(remaining))
             return ApplyResult(changed=True, refusal=make_message("lvs-unfinished", ip=ip, reason=reason))
         done = make_message("lvs-undone" if request.undo else "lvs-done", ip=ip)
@@ -77,14 +75,6 @@ def _check_host(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[Messa
         yield make_message("lvs-vip-on-other-interface", ip=ip, device=device, address=f"{ip}/{existing.prefix}")
     if first and not Path(host_setup.SYSTEMD_RUNTIME_DIR).is_dir():
         yield make_message("lvs-no-systemd", path=host_setup.SCRIPT_PATH)
-
-
-async def _read_interfaces() -> InterfaceTable:
-    dumper = NetlinkDumper()
-    try:
-        return InterfaceTable(await dumper.list_interfaces(), await dumper.list_addresses(), ())
-    finally:
-        dumper.close()
 
 
 def _list_steps(plan: RealServerPlan) -> Iterator[Message]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import grp
 import hashlib
 import os
@@ -34,8 +33,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.api.server.auth import OPERATOR_GROUP, lookup_gid
 from hbcore.host.firewall.guard_ruleset import TABLE
-from hbcore.host.net.interface_table import InterfaceTable
-from hbcore.host.netlink.client import NetlinkClient
+from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.procfs import read_text
 from hbcore.host.services import has_systemd
 from hbcore.host.vip_placement import is_link_local
@@ -49,21 +47,9 @@ SAVED_RULESETS = (Path("/etc/nftables.conf"), Path("/etc/sysconfig/nftables.conf
 _PROGRAMS_BY_AGENT = {"ping": ("ping",), "ethmonitor": ("arping", "bc")}
 
 
-def read_interfaces(config: ClusterConfig) -> InterfaceTable:
-    async def read() -> InterfaceTable:
-        client = NetlinkClient()
-        try:
-            vips = config.virtual_ips
-            return InterfaceTable(await client.list_interfaces(), await client.list_addresses(), vips)
-        finally:
-            client.close()
-
-    return asyncio.run(read())
-
-
 def list_link_addresses(config: ClusterConfig) -> list[str]:
     """Return this node's address on each heartbeat interface. Sorting puts a subnet in the same place on all nodes."""
-    table = read_interfaces(config)
+    table = read_interfaces(config.virtual_ips)
     found = []
     for device in {link.device for link in config.links if link.is_network}:
         found += [ip_address(item.ip) for item in table.get_base_addresses(device) if not is_link_local(item.ip)][:1]

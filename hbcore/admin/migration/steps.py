@@ -40,6 +40,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import load_config
 from hbcore.host import watchdog
 from hbcore.host.firewall.guard import Guard
+from hbcore.host.net.interface_table import read_interfaces
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.services import is_enabled_at_boot
 from hbcore.host.storage import atomic_file, migration_files
@@ -224,13 +225,13 @@ def _load_config() -> ClusterConfig:
 
 def _release_addresses(node: str, config: ClusterConfig) -> None:
     """Make the virtual IPs permanent, and remove the guard, which would block them wherever Pacemaker adds them."""
-    table = preflight.read_interfaces(config)
+    table = read_interfaces(config.virtual_ips)
     expiring = [item for item in table.addresses if item.ip in table.vips and item.expires]
     with rtnetlink.open_socket() as sock:
         rtnetlink.refresh_addresses(
             sock, [rtnetlink.InterfaceAddress(item.ifindex, item.ip, item.prefix) for item in expiring], FOREVER_S
         )
-    remaining = {item.ip for item in preflight.read_interfaces(config).addresses if item.expires} & {*table.vips}
+    remaining = {item.ip for item in read_interfaces().addresses if item.expires} & {*table.vips}
     with contextlib.closing(Guard()) as guard:
         guard.remove_gates(guard.list_gated_addresses())
         remaining |= guard.list_gated_addresses()

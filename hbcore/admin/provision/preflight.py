@@ -24,7 +24,7 @@ from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import ClusterConfig, Media, Severity
 
 # hbcored only warns about these, because an interface may appear later. A new node must have it now.
-MISSING_INTERFACE_CODES = ("device-missing", "vip-device-missing", "vip-no-subnet")
+MISSING_INTERFACE_CODES = ("device-missing", "address-no-subnet", "address-no-prefix", "address-device-down")
 
 
 def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> list[DoctorFinding]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from hbcore.host import vip_placement
+from hbcore.host.netlink.dump import dump_interfaces
 from hbcore.host.vip_placement import HostAddress, HostInterface, LabelAllocator, PlacementFailure, VipPlacement
 from hbcore.model.config import Address
 from hbcore.model.heartbeat import MAX_MACS, InterfaceInfo
@@ -38,7 +39,7 @@ class InterfaceTable:
         self.vips = vips
         self.at_ns = at_ns
         self.by_index = {interface.index: interface for interface in interfaces}
-        self._by_name = {interface.name: interface for interface in interfaces}
+        self.by_name = {interface.name: interface for interface in interfaces}
         self._by_ip: dict[str, list[HostAddress]] = {}
         self._base_addresses: dict[int, list[HostAddress]] = {interface.index: [] for interface in interfaces}
         self._labels = {interface.index: LabelAllocator(interface.name, labels) for interface in interfaces}
@@ -54,7 +55,7 @@ class InterfaceTable:
         """Return where an address belongs on this host. See `vip_placement.resolve` for the rules and codes."""
         if address not in self._placements:
             self._placements[address] = vip_placement.resolve(
-                address, self.by_index, self._by_name, self._base_addresses, self._labels
+                address, self.by_index, self.by_name, self._base_addresses, self._labels
             )
         return self._placements[address]
 
@@ -83,7 +84,7 @@ class InterfaceTable:
         Returns None if the interface is missing, has no base address, or is a port of a bridge, bond or team.
         """
         addresses = self.get_base_addresses(device)
-        if not addresses or self._by_name[device].master_index:
+        if not addresses or self.by_name[device].master_index:
             return None
         first = addresses[0]
         broadcast = vip_placement.compute_broadcast(first.ip, first.prefix)
@@ -94,7 +95,7 @@ class InterfaceTable:
 
         Probes use the first address of the target's family as their source.
         """
-        interface = self._by_name.get(device)
+        interface = self.by_name.get(device)
         addresses = self._base_addresses[interface.index] if interface else []
         return sorted(
             addresses, key=lambda a: (vip_placement.is_ipv6(a.ip), vip_placement.is_link_local(a.ip), a.secondary)
@@ -102,7 +103,7 @@ class InterfaceTable:
 
     @property
     def device_names(self) -> frozenset[str]:
-        return frozenset(self._by_name)
+        return frozenset(self.by_name)
 
     @property
     def macs(self) -> frozenset[bytes]:
@@ -116,7 +117,7 @@ class InterfaceTable:
         Duplicates are omitted, and the result is limited to MAX_MACS entries. An IPv4 base address is preferred,
         because every version of hbcore can probe for it.
         """
-        bases = {device: self.get_base_placement(device) for device in self._by_name}
+        bases = {device: self.get_base_placement(device) for device in self.by_name}
         interfaces: dict[InterfaceInfo, None] = {}
         for placement in map(self.resolve, addresses):
             if isinstance(placement, VipPlacement) and vip_placement.is_ipv6(placement.ip):
@@ -127,3 +128,8 @@ class InterfaceTable:
             if base is not None and self.by_index[base.ifindex].mac:
                 interfaces[InterfaceInfo(self.by_index[base.ifindex].mac, base.base_ip)] = None
         return tuple(interfaces)[:MAX_MACS]
+
+
+def read_interfaces(vips: Collection[str] = ()) -> InterfaceTable:
+    """Take a snapshot of this host, given the cluster's virtual IPs. This blocks, and may raise OSError."""
+    return InterfaceTable(*dump_interfaces(), vips)

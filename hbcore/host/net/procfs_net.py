@@ -6,8 +6,6 @@ point of procfs.
 
 from __future__ import annotations
 
-import array
-import fcntl
 import socket
 import struct
 from collections.abc import Sequence
@@ -15,32 +13,16 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from pathlib import Path
 
 from hbcore.host.procfs import read_text
-from hbcore.host.vip_placement import MAX_LABEL_CHARS
 
 PROC = Path("/proc")
 # Connected subnets and their interfaces, most specific first.
 Subnets = Sequence[tuple[IPv4Network | IPv6Network, str]]
-_SIOCGIFCONF = 0x8912  # netdevice(7)
-# ifreq: a label, then a sockaddr_in with two bytes each of family and port before the address
-_IFREQ = struct.Struct(f"16s4x4s{2 * struct.calcsize('l')}x")
-_MAX_ADDRESSES = 1000
 _TCP_LISTEN = "0A"  # net/tcp_states.h
 
 
 def list_interfaces(proc: Path = PROC) -> list[str]:
     """Return the sorted interface names. This reads /proc, because the libc function would open a socket."""
     return sorted(line.partition(":")[0].strip() for line in read_text(proc / "net" / "dev").splitlines()[2:])
-
-
-def find_master(device: str, sys: Path = Path("/sys")) -> str:
-    """Return the bridge, bond or team that receives all of an interface's traffic, or "" if there is none."""
-    directory = sys / "class" / "net" / device
-    if not any((directory / marker).exists() for marker in ("brport", "bonding_slave")):
-        return ""
-    try:
-        return (directory / "master").readlink().name
-    except OSError:
-        return ""
 
 
 def resolve_altname(name: str) -> str:
@@ -149,39 +131,3 @@ def _read_effective_sysctl(setting: str, device: str, proc: Path) -> int:
     # For a sysctl, the kernel allocates and clears as much memory as the reader asks for.
     values = [read_text(conf / name / setting, max_bytes=32).strip() for name in ("all", device)]
     return max((int(text) for text in values if text.isdigit()), default=0)
-
-
-def list_non_alias_addresses() -> dict[str, str]:
-    """Return the IPv4 addresses that have no alias label such as eth0:0, each with its interface's name.
-
-    hbcored labels the addresses that it adds with an alias. Interfaces whose names are too long for an alias are
-    omitted, because virtual IPs cannot be recognized there.
-
-    Raises:
-        OSError: The addresses cannot be listed.
-    """
-    return {
-        ip: name
-        for name, ip in list_labeled_addresses()
-        if ":" not in name and len(name) + len(":0") <= MAX_LABEL_CHARS
-    }
-
-
-def list_loopback_addresses() -> set[str]:
-    """Return the IPv4 addresses on lo, including its aliases.
-
-    Raises:
-        OSError: The addresses cannot be listed.
-    """
-    return {ip for name, ip in list_labeled_addresses() if name.partition(":")[0] == "lo"}
-
-
-def list_labeled_addresses() -> list[tuple[str, str]]:
-    """Return (label, address) for each IPv4 address."""
-    buffer = array.array("B", bytes(_IFREQ.size * _MAX_ADDRESSES))
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        pointer, length = buffer.buffer_info()
-        ifconf = fcntl.ioctl(sock, _SIOCGIFCONF, struct.pack("iP", length, pointer))
-    (used,) = struct.unpack_from("i", ifconf)
-    entries = _IFREQ.iter_unpack(buffer.tobytes()[:used])
-    return [(label.rstrip(b"\0").decode("ascii", "replace"), socket.inet_ntoa(packed)) for label, packed in entries]

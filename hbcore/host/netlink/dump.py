@@ -8,7 +8,6 @@ References: rtnetlink(7), linux/if_link.h, linux/if_addr.h, linux/neighbour.h.
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import socket
 import struct
@@ -16,7 +15,6 @@ import struct
 from msgspec import Struct
 
 from hbcore.host.netlink import codec, routes, rtnetlink
-from hbcore.host.process import threads
 from hbcore.host.vip_placement import HostAddress, HostInterface
 
 NEW_LINK, DEL_LINK, _GET_LINK, NEW_ADDRESS, DEL_ADDRESS, _GET_ADDRESS = 16, 17, 18, 20, 21, 22
@@ -28,6 +26,8 @@ _LINK_MAC, _LINK_NAME, _LINK_MASTER, _LINK_INFO, _LINK_MASK = 1, 3, 10, 18, 29
 _PORT_KIND = 4  # nested in _LINK_INFO
 MASTER_KINDS = ("bridge", "bond", "team")  # unlike a VRF, these receive all traffic that arrives on their ports
 _SKIP_STATS = codec.pack_attribute(_LINK_MASK, struct.pack("=I", 1 << 3))
+_ALL_LINKS = _LINK.pack(0, 0, 0, 0, 0) + _SKIP_STATS
+_ALL_ADDRESSES = _ADDRESS.pack(0, 0, 0, 0, 0)
 _IP, _LOCAL, _LABEL, _FLAGS = 1, 2, 3, 8
 _NEIGHBOR_IP, _NEIGHBOR_MAC = 1, 2
 _UP, _LOOPBACK, _LOWER_UP = 0x1, 0x8, 0x10000
@@ -53,6 +53,8 @@ class NetlinkDumper:
     """
 
     def __init__(self) -> None:
+        from hbcore.host.process import threads  # pulse loads this module, and needs no thread pool
+
         self._sock: socket.socket | None = None  # used only by the worker thread
         self._executor = threads.start_pool(1, "netlink")
 
@@ -61,12 +63,10 @@ class NetlinkDumper:
         self._executor.shutdown(wait=False)
 
     async def list_interfaces(self) -> list[HostInterface]:
-        rows = await self._dump(_GET_LINK, _LINK.pack(0, 0, 0, 0, 0) + _SKIP_STATS, NEW_LINK)
-        return sorted(map(parse_interface, rows), key=lambda interface: interface.index)
+        return _parse_interfaces(await self._dump(_GET_LINK, _ALL_LINKS, NEW_LINK))
 
     async def list_addresses(self) -> list[HostAddress]:
-        rows = await self._dump(_GET_ADDRESS, _ADDRESS.pack(0, 0, 0, 0, 0), NEW_ADDRESS)
-        return [parse_address(body) for body in rows if body[0] in (socket.AF_INET, socket.AF_INET6)]
+        return _parse_addresses(await self._dump(_GET_ADDRESS, _ALL_ADDRESSES, NEW_ADDRESS))
 
     async def list_neighbors(self) -> list[NeighborEntry]:
         rows = await self._dump(_GET_NEIGHBOR, _NEIGHBOR.pack(0, 0, 0, 0, 0), _NEW_NEIGHBOR)
@@ -90,19 +90,18 @@ class NetlinkDumper:
 
     async def _dump(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
         """Run a dump in the thread. Cancellation returns at once, while the thread reads the reply to its end."""
+        import asyncio  # pulse must not load it
+
         return await asyncio.get_running_loop().run_in_executor(
-            self._executor, self._dump_with_retries, kind, body, reply_kind
+            self._executor, self._dump_blocking, kind, body, reply_kind
         )
 
     # -- worker thread -------------------------------------------------------------------------------------------------
 
-    def _dump_with_retries(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
+    def _dump_blocking(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
         try:
-            for _ in range(_MAX_ATTEMPTS):
-                rows, consistent = self._dump_once(kind, body, reply_kind)
-                if consistent:
-                    break
-            return rows
+            self._sock = self._sock or _open_socket()
+            return _dump_with_retries(self._sock, kind, body, reply_kind)
         except OSError:  # the unread remainder could be mistaken for the next reply
             self._close_socket()
             raise
@@ -112,13 +111,36 @@ class NetlinkDumper:
             self._sock.close()
             self._sock = None
 
-    def _dump_once(self, kind: int, body: bytes, reply_kind: int) -> tuple[list[memoryview], bool]:
-        if self._sock is None:
-            self._sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
-            self._sock.settimeout(_REPLY_TIMEOUT_S)
-            self._sock.bind((0, 0))
-            self._sock.connect((0, 0))  # only the kernel can send to a connected socket
-        return rtnetlink.dump_table(self._sock, kind, body, reply_kind)
+
+def dump_interfaces() -> tuple[list[HostInterface], list[HostAddress]]:
+    """Return the interfaces and their addresses, for a caller that may block. Raises OSError."""
+    with _open_socket() as sock:
+        interfaces = _parse_interfaces(_dump_with_retries(sock, _GET_LINK, _ALL_LINKS, NEW_LINK))
+        return interfaces, _parse_addresses(_dump_with_retries(sock, _GET_ADDRESS, _ALL_ADDRESSES, NEW_ADDRESS))
+
+
+def _open_socket() -> socket.socket:
+    sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
+    sock.settimeout(_REPLY_TIMEOUT_S)
+    sock.bind((0, 0))
+    sock.connect((0, 0))  # only the kernel can send to a connected socket
+    return sock
+
+
+def _dump_with_retries(sock: socket.socket, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
+    for _ in range(_MAX_ATTEMPTS):
+        rows, consistent = rtnetlink.dump_table(sock, kind, body, reply_kind)
+        if consistent:
+            break
+    return rows
+
+
+def _parse_interfaces(rows: list[memoryview]) -> list[HostInterface]:
+    return sorted(map(parse_interface, rows), key=lambda interface: interface.index)
+
+
+def _parse_addresses(rows: list[memoryview]) -> list[HostAddress]:
+    return [parse_address(body) for body in rows if body[0] in (socket.AF_INET, socket.AF_INET6)]
 
 
 def _parse_attributes(body: memoryview, offset: int) -> dict[int, memoryview]:

@@ -22,12 +22,11 @@ MESSAGES: dict[str, str] = {
     "source-address-outdated": "the routes to {destination} have changed since {ip} was made their source address",
     "source-address-no-route": "this node does not route {destination} through the interface of {ip} alone: check "
     "`ip route` and `ip rule`, or set the parameter `destination`",
-    "address-no-device": "interface {device} does not exist (available: {available})",
-    "address-no-device-near": "interface {device} does not exist; did you mean {closest}? (available: {available})",
+    "address-no-device": "interface {device} does not exist",
     "address-no-subnet": "no interface has an address in the subnet of {ip} (local subnets: {subnets}); specify the "
-    "interface: {ip}/{bits}/eth0",
+    "interface: {example}/eth0",
     "address-no-prefix": "{ip} has no netmask, and {device} has no address in its subnet (found: {subnets}); specify "
-    "the netmask: {ip}/{bits}/{device}",
+    "the netmask: {example}/{device}",
     "address-device-down": "interface {device} for {ip} is down",
     "address-on-port": "{device} is a member of the bridge or bond {master} and receives no traffic itself: use "
     "{master} for {ip}",

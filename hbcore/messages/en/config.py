@@ -629,14 +629,9 @@ HOST_CHECKS = {
     "and uses it once it appears",
     "device-missing-near": "interface {device} not found on this node (available: {devices}); did you mean {closest}? "
     "Otherwise hbcored starts without it and uses it once it appears",
-    "vip-device-missing": "interface {device} for {ip} not found on this node (available: {devices}): hbcored waits "
-    "for it before starting {ip}",
-    "vip-device-missing-near": "interface {device} for {ip} not found on this node (available: {devices}); did you "
-    "mean {closest}? Otherwise hbcored waits for it before starting {ip}",
     "vip-prefix-too-short": "{ip} has prefix /{mask}, but {device} is in {subnet}, so traffic to the rest of the "
     "/{mask} would bypass the router: use /{subnet_prefix}",
-    "device-is-member-port": "{device} is a member port of {master}, so neither heartbeats nor clients reach it: use "
-    "{master}",
+    "interfaces-unchecked": "cannot list the interfaces of this node: {reason}",
     "device-altname": "{device} is an alternative name for {primary_name}: use {primary_name}",
     "secret-readable": "{resource} has a password in {path}, which is world-readable: enter it again as NAME=- with "
     "`hbctl group edit --set`, which stores it in a private file, or run chmod 640 {path}",
@@ -662,10 +657,6 @@ HOST_CHECKS = {
     "param-gap": "the script {kind} takes its arguments by position: set {missing} too, because it precedes {name}",
     "script-world-writable": "{path} runs as root and is world-writable: chmod o-w {path}",
     "log-directory-missing": "cannot write {path} because directory {directory} does not exist: mkdir -p {directory}",
-    "vip-no-subnet": "{ip} is not in any subnet of this node, so hbcored will not start it until one appears: check "
-    "the address, or specify ADDRESS/MASK/DEVICE",
-    "ipv6-off": "IPv6 is disabled on {device}, so {ip} cannot be added: sysctl -w "
-    "net.ipv6.conf.{device}.disable_ipv6=0",
     "vip-on-lo": "this node has {ip} on lo and answers ARP for it even while another node runs the group: run `hbctl "
     "lb setup-real-server {ip}`",
     "arp-ignore": "{device} has arp_ignore {value} and does not answer ARP for {ip}, so other nodes would consider "

@@ -156,7 +156,6 @@ MESSAGES: dict[str, str] = {
     "cause-host-unseen": "interfaces and scripts not checked yet",
     "cause-address-no-subnet": "no interface in the virtual IP's subnet",
     "cause-address-no-device": "interface missing",
-    "cause-address-no-device-near": "interface missing",
     "cause-address-no-prefix": "netmask of the virtual IP unknown",
     "cause-address-device-down": "interface down",
     "cause-address-ipv6-off": "IPv6 disabled",
@@ -214,7 +213,6 @@ MESSAGES: dict[str, str] = {
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",
     "why-address-no-device": "the interface for its virtual IP is missing on {node}",
-    "why-address-no-device-near": "the interface for its virtual IP is missing on {node}",
     "why-address-no-prefix": "the netmask of its virtual IP is unknown until the interface has an address in that "
     "subnet",
     "why-address-device-down": "the interface for its virtual IP is down on {node}",

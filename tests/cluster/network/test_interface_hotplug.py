@@ -98,5 +98,5 @@ def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover
             )
 
         until(is_reported)
-        assert "eth0 is a member port of br7" in c.hbctl("node2", "config", "check").out
+        assert "link-on-member-interface" in c.hbctl("node2", "config", "check", "--json").out
         assert not {"claiming", "taken-over"} & set(event_codes(c, "node2"))

@@ -293,7 +293,7 @@ def test_witness_needs_no_resource_scripts_or_vip_subnet(tmp_path: Path) -> None
         tmp_path / "ha.d", cluster_files(3, "witness: [node3]\nguard: auto\n", web, MCAST.replace("eth0", "lo"))
     )
     codes = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}
-    assert codes["node2"] - codes["node3"] == {"script-missing", "vip-no-subnet"}
+    assert codes["node2"] - codes["node3"] == {"script-missing", "address-no-subnet"}
     assert run_preflight(directory, "node3").config is not None and run_preflight(directory, "node2").config is None
 
 

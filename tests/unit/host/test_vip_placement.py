@@ -85,11 +85,8 @@ def test_loopback_and_host_addresses_are_never_base_addresses() -> None:
     assert resolve_failure(Address(VIP), [HostAddress(2, VIP[:-1] + "2", 32, "eth0", False)])[0] == "address-no-subnet"
 
 
-def test_placement_failure_lists_available_interfaces_and_subnets() -> None:
-    code, args = resolve_failure(Address(VIP, 24, "eht0"))
-    assert (code, args["closest"], args["available"]) == ("address-no-device-near", "eth0", "eth0, eth1, eth2")
-    assert resolve_failure(Address(VIP, 24, "bond0"))[0] == "address-no-device"
-    assert resolve_failure(Address(VIP, 24, "eth7"))[0] == "address-no-device"  # no suggestion: eth7 may appear later
+def test_placement_failure_names_the_interface_or_the_available_subnets() -> None:
+    assert resolve_failure(Address(VIP, 24, "eth7")) == ("address-no-device", {"device": "eth7"})
     code, args = resolve_failure(Address("203.0.113.1"))
     assert (code, args["subnets"]) == (
         "address-no-subnet",

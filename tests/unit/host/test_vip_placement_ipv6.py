@@ -74,7 +74,7 @@ def test_tentative_or_dad_failed_address_is_not_a_base_address() -> None:
     assert resolve(Address(VIP, 64, "eth0"), [LINK_LOCAL, tentative]).base_ip == "fe80::2"
     failure = InterfaceTable(INTERFACES, [LINK_LOCAL, tentative], VIPS).resolve(Address(VIP))
     assert isinstance(failure, PlacementFailure) and failure.code == "address-no-subnet"
-    assert dict(failure.args) == {"ip": VIP, "bits": "64", "subnets": "none"}
+    assert dict(failure.args) == {"ip": VIP, "example": f"{VIP}/64", "subnets": "none"}
 
 
 def test_base_addresses_are_ordered_ipv4_global_temporary_link_local() -> None:

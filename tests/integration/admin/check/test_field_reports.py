@@ -41,7 +41,7 @@ class Case(Struct, frozen=True):
 
 CASES = {
     "the_card_is_a_port_of_a_bridge": Case(
-        "haresources:1: warning: eth0 is a member port of br0, so neither heartbeats nor clients reach it: use br0",
+        "haresources:1: warning: eth0 is a member of the bridge or bond br0 and receives no traffic itself: use br0",
         HOST_SETUP + "ip link add br0 type bridge; ip link set eth0 master br0",
     ),
     "the_device_is_named_by_its_other_name": Case(

@@ -133,20 +133,17 @@ def test_interfaces_are_checked_only_on_a_cluster_node(tmp_path: Path) -> None:
     assert errors_and_warnings(directory, "node1") == [
         f"ha.cf:5: warning: interface nodev0 not found on this node (available: {present}): hbcored starts without it "
         "and uses it once it appears",
-        f"haresources:1: warning: interface nodev1 for 192.168.100.100 not found on this node (available: {present}): "
-        "hbcored waits for it before starting 192.168.100.100",
+        f"haresources:1: warning: interface nodev1 not found on this node (available: {present}): "
+        "hbcored starts without it and uses it once it appears",
     ]
     assert run_preflight(directory, "node1").config is not None
 
 
-def test_missing_interface_of_many_addresses_is_reported_once(tmp_path: Path) -> None:
-    text = "node1 " + " ".join(f"192.168.100.{n}/24/nodev1" for n in range(10, 90)) + " httpd\n"
-    (line,) = (
-        line
-        for line in errors_and_warnings(write_config(tmp_path / "ha.d", base_files(haresources=text)), "node1")
-        if "nodev1" in line
-    )
-    assert "192.168.100.10, 192.168.100.11, " in line and "192.168.100.89 (80)" in line and len(line) < 400
+@pytest.mark.parametrize(("suffix", "code"), [("/24/lo7", "device-missing"), ("", "address-no-subnet")])
+def test_addresses_with_the_same_problem_are_reported_once(tmp_path: Path, suffix: str, code: str) -> None:
+    text = "node1 " + " ".join(f"203.0.113.{n}{suffix}" for n in range(10, 90)) + " httpd\n"
+    directory = write_config(tmp_path / "ha.d", base_files(BASE["ha.cf"].replace("eth0", "lo"), text))
+    assert [p.code for p in run_preflight(directory, "node1").problems if p.severity is not Severity.NOTE] == [code]
 
 
 def test_misspelled_interface_gets_a_suggestion(tmp_path: Path) -> None:
@@ -166,13 +163,6 @@ def test_loopback_interface_is_accepted_and_local_ping_node_is_rejected(tmp_path
         assert errors_and_warnings(directory, "node1") == [
             f"ha.cf: error: ping node {local_ip} is a local address and always replies: use the router's address"
         ]
-
-
-def test_address_outside_local_subnets_causes_a_warning(tmp_path: Path) -> None:
-    text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 203.0.113.77 httpd\n"))
-    (line,) = errors_and_warnings(directory, "node1")
-    assert line.startswith("haresources:1: warning: 203.0.113.77 is not in any subnet of this node")
 
 
 def test_missing_ping_node_is_reported_as_a_protection_gap(tmp_path: Path) -> None:
@@ -301,22 +291,18 @@ def test_network_state_is_parsed_from_procfs(tmp_path: Path) -> None:
 
 
 def test_ipv6_vip_warns_if_ipv6_is_disabled_or_no_subnet_matches(tmp_path: Path) -> None:
-    net, conf = tmp_path / "net", tmp_path / "sys/net/ipv6/conf/eth0"
-    net.mkdir()
+    conf = tmp_path / "sys/net/ipv6/conf/lo"
     conf.mkdir(parents=True)
-    (net / "dev").write_text("\n\n  eth0: 0\n")
-    (net / "if_inet6").write_text("20010db8000000000000000000000002 02 40 00 80     eth0\n")
-    directory = write_config(
-        tmp_path / "ha.d", base_files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n")
-    )
-    for value, expected_codes in (("0", []), ("1", ["ipv6-off"])):
+    groups = "node1 2001:db8::5/64/lo httpd\nnode1 2001:db9::5 named\n"
+    directory = write_config(tmp_path / "ha.d", base_files(BASE["ha.cf"].replace("eth0", "lo"), groups))
+    for value, expected_codes in (("0", []), ("1", ["address-ipv6-off"])):
         (conf / "disable_ipv6").write_text(value + "\n")
         problems = [
             p for p in run_preflight(directory, "node1", proc=tmp_path).problems if p.severity is Severity.WARNING
         ]
         assert [(p.location.line, p.code) for p in problems] == [
             *((1, code) for code in expected_codes),
-            (2, "vip-no-subnet"),
+            (2, "address-no-subnet"),
         ]
 
 
@@ -378,8 +364,6 @@ def test_missing_or_invalid_serial_device_is_reported(
 def test_unicast_peer_outside_the_interface_subnet_is_reported(tmp_path: Path, line: str, astray: bool) -> None:
     proc = tmp_path / "proc"
     (proc / "net").mkdir(parents=True)
-    devices = "".join(f"{name}: 0\n" for name in ("eth0", "eth1"))
-    (proc / "net" / "dev").write_text(f"Inter-|\n face |\n{devices}")
     row = "eth0 0000000A 00000000 0001 0 0 0 00FFFFFF 0 0 0"
     (proc / "net" / "route").write_text(f"Iface Destination Gateway Flags RefCnt Use Metric Mask\n{row}\n")
     (proc / "net" / "if_inet6").write_text("20010db8000000000000000000000001 02 40 00 80     eth0\n")
