@@ -66,13 +66,6 @@ class UserFact(msgspec.Struct, frozen=True):
     gid: BoundedInt
 
 
-class MissingMountPoint(msgspec.Struct, frozen=True):
-    """A group's mount point that is not a directory on the node."""
-
-    group: BoundedText
-    path: BoundedText
-
-
 class OccupiedPort(msgspec.Struct, frozen=True):
     """A heartbeat port that another program holds."""
 
@@ -130,7 +123,6 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         pings: The configured ping nodes.
         services: The managed services that are enabled at boot or running.
         users: The accounts that those services may run as.
-        missing_mount_points: The missing mount points.
         managers: Other cluster managers.
         held_groups: The groups whose virtual IPs are on the node, whoever added them.
         occupied_ports: The heartbeat ports that other programs hold.
@@ -160,7 +152,6 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     pings: BoundedTextList = []
     services: Annotated[list[ServiceFact], Meta(max_length=MAX_ITEMS)] = []
     users: Annotated[list[UserFact], Meta(max_length=MAX_ITEMS)] = []
-    missing_mount_points: Annotated[list[MissingMountPoint], Meta(max_length=MAX_ITEMS)] = []
     managers: Annotated[list[ClusterManagerFact], Meta(max_length=MAX_ITEMS)] = []
     held_groups: Annotated[list[HeldGroupFact], Meta(max_length=MAX_ITEMS)] = []
     occupied_ports: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []

@@ -54,7 +54,7 @@ from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_li
 from hbcore.daemon.monitors.migration import MigrationMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
-from hbcore.daemon.monitors.shared_disks import watch_disks
+from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
@@ -607,7 +607,7 @@ class DaemonLoop:
         return peer.is_in_contact(now_ns) and not peer.is_late(now_ns)
 
     async def _watch_disks(self) -> None:
-        async for missing in watch_disks(self._engine.state.config.groups, self._hello.node):
+        async for missing in watch_disks(list(iter_required_disks(self._engine.state.config.groups, self._hello.node))):
             self._inputs.missing_disks = missing
         self._inputs.missing_disks = ()
 

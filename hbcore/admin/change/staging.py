@@ -20,7 +20,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin.change import ha_cf_change, shared_secrets
-from hbcore.admin.check import drbd, members
+from hbcore.admin.check import drbd, members, readiness
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import get_local_node_name, has_errors, run_preflight
 from hbcore.admin.check.secrets import EXPOSURE_CODES
@@ -164,6 +164,7 @@ def _check_additions(
     node = get_local_node_name()
     old_resources = [item for group in old.groups for item in group.resources] if old else []
     problems = list(validate_ocf_resources(new, staging_dir, old_resources))
+    problems += readiness.check_disks(new.groups, node, old_resources)
     problems += drbd.find_problems(new, config_dir, node, old)
     old_targets = {target.to for target in old.alerts} if old else set()
     if targets := [target for target in new.list_alert_targets(node) if target.to not in old_targets]:

@@ -60,7 +60,7 @@ KNOWN_FSTYPES = frozenset(
 def find_problems(
     config: ClusterConfig, fstab: Path = FSTAB, fstypes: Collection[str] | None = None
 ) -> tuple[Problem, ...]:
-    """Warn about unknown file system types, shared mount points, missing devices, and devices mounted at boot.
+    """Warn about unknown file system types, shared mount points, and devices mounted at boot.
 
     It is an error if two groups mount one device under different names, or if a gate would fail a mount at boot.
 
@@ -87,9 +87,7 @@ def find_problems(
                 group=mount.group.display_name,
                 other=other.display_name,
             )
-        if mount.path and not os.path.exists(mount.path):
-            findings.warning(line, "disk-missing", device=mount.device, group=mount.group.display_name)
-        elif mount.path and os.path.realpath(mount.path) in boot_devices:
+        if mount.path and os.path.realpath(mount.path) in boot_devices:
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
         elif mount.directory.rstrip("/") in boot_directories:
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)

@@ -1,4 +1,4 @@
-"""Collect everything that `hbctl config check` reports."""
+"""Collect everything that `hbctl config check` reports. `hbctl doctor` builds on the same result."""
 
 from __future__ import annotations
 
@@ -6,10 +6,18 @@ import contextlib
 import os
 from pathlib import Path
 
-from hbcore.admin.check import drbd, members
+from msgspec.structs import replace
+
+from hbcore.admin.check import drbd, members, readiness
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.outcomes import list_outcomes
-from hbcore.admin.check.preflight import get_local_node_name, location_sort_key, run_preflight
+from hbcore.admin.check.preflight import (
+    PreflightResult,
+    get_local_node_name,
+    location_sort_key,
+    run_preflight,
+    strip_server_duties,
+)
 from hbcore.api.errors import ControlError
 from hbcore.config.load import CONFIG_FILES
 from hbcore.host.storage.config_versions import VersionStore
@@ -36,8 +44,18 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
     if path.is_file() and path.name not in CONFIG_FILES:
         raise ControlError("not-a-config-file", path=path, names=", ".join(CONFIG_FILES))
     config_dir = path.parent if path.is_file() else path
-    in_use = config_dir.resolve() == Path(get_config_dir()).resolve()  # hbcored on this host starts with these files
     is_local = node in ("", os.uname().nodename.lower())  # another node's interfaces cannot be checked on this host
+    checked = check_directory(config_dir, node, is_local=is_local)
+    problems = list(checked.problems)
+    problems.sort(key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)))
+    if checked.config is not None:
+        problems += list_outcomes(checked.config, check_host=is_local)
+    return [problem for problem in problems if not path.is_file() or problem.location.file == path.name]
+
+
+def check_directory(config_dir: Path, node: str, *, is_local: bool = True) -> PreflightResult:
+    """Run the preflight checks for `node`, and add the problems that all other checks find if that is this host."""
+    in_use = config_dir.resolve() == Path(get_config_dir()).resolve()  # hbcored on this host starts with these files
     checked = run_preflight(config_dir, node or (get_local_node_name() if in_use else None), check_host=is_local)
     problems = list(checked.problems)
     store = VersionStore(config_dir)
@@ -45,13 +63,14 @@ def check_path(path: Path, node: str = "") -> list[Problem]:
         if in_use and (problem := members.check_files(store, store.read_files())):
             problems.append(problem)
     if is_local and checked.draft is not None:
-        problems += validate_ocf_resources(checked.draft, config_dir)
-        problems += drbd.find_problems(checked.draft, config_dir, node or get_local_node_name())
-        if targets := checked.draft.list_alert_targets(node or get_local_node_name()):
+        node = node or get_local_node_name()
+        config = strip_server_duties(checked.draft) if node in checked.draft.witnesses else checked.draft
+        if node in config.nodes:
+            problems += readiness.find_problems(config, config_dir, node)
+        problems += validate_ocf_resources(config, config_dir)
+        problems += drbd.find_problems(config, config_dir, node)
+        if targets := config.list_alert_targets(node):
             from hbcore.alerts.delivery import check_alert_targets  # slow to load
 
             problems += check_alert_targets(targets, config_dir)
-    problems.sort(key=lambda problem: (_SEVERITY_ORDER.index(problem.severity), location_sort_key(problem)))
-    if checked.config is not None:
-        problems += list_outcomes(checked.config, check_host=is_local)
-    return [problem for problem in problems if not path.is_file() or problem.location.file == path.name]
+    return replace(checked, problems=tuple(problems))

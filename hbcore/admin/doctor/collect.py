@@ -15,7 +15,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from hbcore.admin import local_daemon
-from hbcore.admin.check import drbd, preflight
+from hbcore.admin.check import preflight
+from hbcore.admin.check.report import check_directory
 from hbcore.admin.firewall import list_required_packets
 from hbcore.agents.lookup import list_service_names, list_similar_units
 from hbcore.api.analysis.incidents import list_incidents
@@ -29,7 +30,6 @@ from hbcore.api.node_facts import (
     ConfigProblemFact,
     HeldGroupFact,
     LinkFact,
-    MissingMountPoint,
     NodeFacts,
     OccupiedPort,
     ServiceFact,
@@ -85,11 +85,11 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     """Inspect this node and the configuration in `config_dir`. May block for a few seconds."""
     uname = os.uname().nodename
     node = preflight.get_local_node_name()
-    preflight_result = preflight.run_preflight(config_dir, node)
-    config = preflight_result.config or load_config(config_dir).config
+    checked = check_directory(config_dir, node)
+    config = checked.config or load_config(config_dir).config
     if config is not None and node in config.witnesses:
         config = preflight.strip_server_duties(config)
-    drbd_problems = drbd.find_problems(config, config_dir, node) if config else ()
+    problems = [item for item in checked.problems if item.code != "alarm-unit-enabled"]  # `services` has them all
     unchecked: list[str] = []
     status, daemon_error = _query_status()
     if daemon_error not in ("", "no-daemon"):
@@ -113,7 +113,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         uname=uname,
         config_dir=str(config_dir),
         has_config_dir=config_dir.exists(),
-        problems=convert_problems(config_dir, (*preflight_result.problems, *drbd_problems)),
+        problems=convert_problems(config_dir, problems),
         resolved_addresses=resolve_hostname(node),
         addresses=local_ips[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
@@ -145,7 +145,6 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         "pings": list(config.pings),
         "users": list(find_service_users(config))[:MAX_ITEMS],
         "held_groups": list(find_held_groups(config, node, set(local_ips)))[:MAX_ITEMS],
-        "missing_mount_points": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
         "unknown_owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
         "occupied_ports": [] if status else list(find_occupied_ports(root, ports)),
         "blocked_ports": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
@@ -281,13 +280,6 @@ def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
         except (KeyError, ValueError):
             continue
         yield UserFact(name, entry.pw_uid, entry.pw_gid)
-
-
-def find_missing_mount_points(config: ClusterConfig, root: Path) -> Iterator[MissingMountPoint]:
-    """Yield the configured mount points that are not directories on this host."""
-    for mount in iter_mounts(config.groups):
-        if mount.directory.startswith("/") and not (root / mount.directory.lstrip("/")).is_dir():
-            yield MissingMountPoint(mount.group.display_name, mount.directory)
 
 
 def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFileOwner]:

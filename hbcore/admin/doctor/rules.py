@@ -88,20 +88,6 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
             yield _make_error(facts, "port-blocked", "port-blocked", **args)
         else:
             yield _make_warning(facts, "tunnel-port-blocked", "port-blocked", **args)
-    for mount_point in facts.missing_mount_points:
-        fix = (
-            "mount-point"
-            if peer is None or any(f.path == mount_point.path for f in peer.missing_mount_points)
-            else "mount-point-like-peer"
-        )
-        yield _make_error(
-            facts,
-            "mount-point-missing",
-            fix,
-            group=mount_point.group,
-            path=mount_point.path,
-            other=peer.node if peer else "",
-        )
     for owner in facts.unknown_owners:
         yield _make_warning(facts, "unknown-owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
     for subject in facts.unchecked:

@@ -38,9 +38,8 @@ class RequiredDisk(Struct, frozen=True):
     is_volume_group: bool = False
 
 
-async def watch_disks(groups: Sequence[GroupDef], node: str) -> AsyncIterator[list[RequiredDisk]]:
-    """Periodically yield the disks that `node`, this host, cannot use. Yield nothing if it needs none."""
-    disks = list(iter_required_disks(groups, node))
+async def watch_disks(disks: Sequence[RequiredDisk]) -> AsyncIterator[list[RequiredDisk]]:
+    """Periodically yield those of `disks` that this host cannot use. Yield nothing if `disks` is empty."""
     uses_lvm = any(disk.is_volume_group for disk in disks)
     while disks:
         volume_groups: list[str] = []

@@ -614,7 +614,8 @@ HOST_CHECKS = {
     "mount-fstype": "this node does not support file system type {kind}: install support for it, or use ext4, xfs or "
     "nfs",
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
-    "disk-missing": "{device} is not present on this node, so {group} cannot start on it",
+    "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
+    "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: add `noauto` to its options",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",

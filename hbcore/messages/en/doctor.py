@@ -40,7 +40,6 @@ MESSAGES: dict[str, str] = {
     "dr-tunnel-port-blocked": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch "
     "this node's events or script output",
     "dr-port-blocked": "the firewall blocks heartbeats to port {port} on {device} (chain {chain})",
-    "dr-mount-point-missing": "mount point {path} (group {group}) does not exist",
     "dr-peer-is-self": "the peer's address leads back to {node} itself: both ends report the same MAC addresses",
     "dr-duplicate-node-name": "duplicate node name {node}, used by the hosts with MAC addresses {local_macs} and "
     "{peer_macs}",
@@ -105,8 +104,6 @@ MESSAGES: dict[str, str] = {
     "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
     "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
     "fix-unchecked-daemon": "run as root or as a member of the haclient group",
-    "fix-mount-point": "mkdir -p {path}",
-    "fix-mount-point-like-peer": "mkdir -p {path} (it exists on {other})",
     "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
     "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
     "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",

@@ -155,6 +155,8 @@ def test_units_and_scripts_are_left_running_only_on_the_owner(admin: Workstation
     assert "service-enabled" in node2.run("hbctl doctor --json", check=False)
     node2.run("systemctl mask apache2")
     until(lambda: list_unit_alarms(node2) == {("alarm-unit-unusable", "apache2.service")}, 60)
+    for command in ("config check", "doctor"):
+        assert "alarm-unit-unusable" in node2.run(f"hbctl {command} --json", check=False)
     node2.run("systemctl unmask apache2")
     until(lambda: not list_unit_alarms(node2), 60)
 

@@ -129,7 +129,7 @@ def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> 
     assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == ["disk-duplicate"]
 
 
-def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -> None:
+def test_boot_mounted_and_duplicate_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()
     groups = "".join(
@@ -138,13 +138,10 @@ def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -
     config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
     assert config is not None
     fstab = tmp_path / "fstab"
-    for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
+    duplicate = "mount-point-duplicate"
+    for options, codes in (("defaults", ["disk-at-boot", duplicate, "mount-point-at-boot"]), ("noauto", [duplicate])):
         fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\nUUID=2 /srv/x ext4 {options}\n")
-        assert [problem.code for problem in mounts.find_problems(config, fstab)] == [
-            *codes,
-            "mount-point-duplicate",
-            "disk-missing",
-        ]
+        assert [problem.code for problem in mounts.find_problems(config, fstab)] == codes
 
 
 @pytest.mark.parametrize(
@@ -181,7 +178,7 @@ def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told
     [
         ("apache::/none.conf", "apache failed validation on this node: Configuration file /none.conf not found!"),
         ("ocf:heartbeat:portblock::protocol=tcp::portno=80::action=bloc", "Invalid action bloc!"),
-        ("Filesystem::/dev/null::/srv/away::ext4 apache::/srv/away/httpd.conf", ""),  # the group mounts that disk
+        ("Filesystem::/dev/null::/srv::ext4 apache::/srv/httpd.conf", ""),  # the group mounts that disk
         ("ocf:heartbeat:Dummy", ""),
         ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.9", ""),
         ("203.0.113.10/29/eth0 ocf:heartbeat:Route::destination=0.0.0.0/0::gateway=203.0.113.99", "203.0.113.99"),

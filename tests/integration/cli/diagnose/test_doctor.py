@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from hbcore.admin.check import readiness
 from hbcore.admin.doctor import collect
 from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.node_facts import (
@@ -23,7 +24,6 @@ from hbcore.api.node_facts import (
     ConfigProblemFact,
     HeldGroupFact,
     LinkFact,
-    MissingMountPoint,
     NodeFacts,
     OccupiedPort,
     ServiceFact,
@@ -40,7 +40,9 @@ from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
-RESOURCES = "node1 192.168.100.100/24/eth0 Filesystem::/dev/sdb1::/srv/www::ext4 apache2\nnode2 systemd:nginx.service\n"
+RESOURCES = (
+    "node1 192.168.100.100/24/eth0 Filesystem::/dev/sdb1::/srv/absent::ext4 apache2\nnode2 systemd:nginx.service\n"
+)
 
 
 def hbctl(*args: str, stdin: str = "", **env: str) -> subprocess.CompletedProcess[str]:
@@ -96,7 +98,7 @@ def test_witness_may_run_its_own_services_and_needs_no_mount_points(
     config_dir = write_config(tmp_path / "ha.d", {**BASE, **files, "haresources": RESOURCES})
     add_process(root, 10, "apache2")
     facts = collect.collect_facts(config_dir, root)
-    assert bool(facts.services) is bool(facts.missing_mount_points) is is_server
+    assert bool(facts.services) is ("mount-point-missing" in {item.code for item in facts.problems}) is is_server
 
 
 def test_other_cluster_managers_are_detected(root: Path) -> None:
@@ -118,12 +120,13 @@ def test_other_cluster_managers_are_detected(root: Path) -> None:
         "ocf:heartbeat:Filesystem::device=/dev/sdb1::directory=/srv/www::fstype=ext4",
     ],
 )
-def test_missing_mount_point_is_detected(root: Path, tmp_path: Path, line: str) -> None:
-    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
+def test_missing_mount_point_is_detected(tmp_path: Path, line: str) -> None:
+    files = {**BASE, "haresources": f"node1 {line}\n".replace("/srv", str(tmp_path))}
+    config = load_config(write_config(tmp_path / "ha.d", files)).config
     assert config is not None
-    assert [f.path for f in collect.find_missing_mount_points(config, root)] == ["/srv/www"]
-    (root / "srv/www").mkdir(parents=True)
-    assert list(collect.find_missing_mount_points(config, root)) == []
+    assert "mount-point-missing" in {item.code for item in readiness.find_problems(config, tmp_path, "node1")}
+    (tmp_path / "www").mkdir()
+    assert "mount-point-missing" not in {item.code for item in readiness.find_problems(config, tmp_path, "node1")}
 
 
 @pytest.mark.parametrize(("family", "address"), [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::")])
@@ -242,11 +245,6 @@ def test_two_healthy_nodes_have_no_findings() -> None:
             {"blocked_ports": [BlockedPort("eth0", 694, "inet filter input", "tcp")]},
             "tunnel-port-blocked",
             "hbctl system firewall",
-        ),
-        (
-            {"missing_mount_points": [MissingMountPoint("web", "/srv/www")]},
-            "mount-point-missing",
-            "mkdir -p /srv/www (it exists on node1)",
         ),
     ],
 )
@@ -383,7 +381,6 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
         unknown_owners=[UnknownFileOwner("a", "b", 1)],
         enabled_at_boot=False,
         blocked_ports=[BlockedPort("a", 1, "b")],
-        missing_mount_points=[MissingMountPoint("a", "b")],
         users=[UserFact("u", 1, 1)],
         pings=["10.0.0.2"],
         links=[LinkFact("eth0", "down", "")],

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check.readiness import check_disks
 from hbcore.config.load import parse_draft
 from hbcore.daemon.monitors import shared_disks
-from hbcore.daemon.monitors.shared_disks import is_offline, watch_disks
+from hbcore.daemon.monitors.shared_disks import is_offline, iter_required_disks, watch_disks
 
 HARESOURCES = b"""node1 10.0.0.1 Filesystem::/dev/null::/a::ext4 nginx Filesystem::/dev/absent::/b::ext4
 node1 10.0.0.2 LVM::data Filesystem::/dev/data/db::/c::ext4 ocf:heartbeat:LVM-activate::vgname=logs
@@ -32,8 +33,10 @@ async def test_absent_disk_is_reported_unless_another_resource_can_create_it(
     (tmp_path / "vgs").chmod(0o755)
     monkeypatch.setattr(shared_disks, "SEARCH_PATH", str(tmp_path))
     config = parse_draft({"ha.cf": b"bcast eth0\nnode node1 node2\n", "haresources": HARESOURCES, "hbcore.yaml": YAML})
-    missing = await anext(watch_disks(config.groups, "node2"))
+    missing = await anext(watch_disks(list(iter_required_disks(config.groups, "node2"))))
     assert [disk.name for disk in missing] == ["/dev/absent", "logs", "/dev/dependent"]
+    codes = {dict(problem.args)["device"]: problem.code for problem in check_disks(config.groups, "node2")}
+    assert (codes["/dev/absent"], codes["/dev/data/db"]) == ("alarm-disk-missing", "disk-not-verified")
 
 
 @pytest.mark.parametrize("state", ["running", "blocked", "transport-offline"])
