@@ -180,8 +180,10 @@ def _find_own_entry(status: ClusterStatus) -> NodeStatus | None:
 def _merge_node(node: NodeStatus, peer: PeerStatus) -> NodeStatus:
     """Return a node with its own details. A problem that so far only its heartbeats report is kept."""
     own = _find_own_entry(peer.status) or node
+    notes = [reason for reason in own.reasons if reason.code == "standby-not-verified" and reason not in node.reasons]
     return replace(
         node,
+        reasons=node.reasons if node.witness else [*node.reasons, *notes],
         alarms=peer.list_alarms() or node.alarms,
         unverified=own.unverified or node.unverified,
         failures=own.failures or node.failures,

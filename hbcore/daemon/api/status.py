@@ -202,11 +202,24 @@ def _explain_node(
         yield make_message(code, by=override.by or "-", reason=override.reason)
     peer = state.peers.get(name)
     if peer is None:
+        if untried := [group.definition.display_name for group in state.groups.values() if _is_untried(group, name)]:
+            yield make_message("standby-not-verified", node=name, groups=abbreviate_names(untried))
         return
     if peer.left:
         yield make_message("node-stopped", node=name)
     if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
+
+
+def _is_untried(group: Group, node: str) -> bool:
+    """True if `node`, this one, is a standby of the group, and has not seen one of its OCF resources run.
+
+    The probes of the stock agents, such as mysql, pgsql and nginx, say "not running" even without their software.
+    """
+    if node not in group.definition.prefer or group.is_owner or group.is_removed:
+        return False
+    unseen = (entry.resource for entry in group.lifecycle.resources if not entry.has_said_running)
+    return any(resource.agent == "ocf" and resource.is_monitored for resource in unseen)
 
 
 def _get_node_state(state: EngineState, name: str, contact: PeerState, now_ns: int) -> NodeState:

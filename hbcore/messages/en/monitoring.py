@@ -36,6 +36,8 @@ For Nagios and Icinga: hbctl health""",
     "failover-no-votes": "Group {group} has no redundancy: without {node} there would be no quorum (votes left: "
     "{votes}, needed: {needed}).",
     "failover-unmanaged": "Group {group} cannot fail over: it is unmanaged.",
+    "standby-not-verified": "not verified for {groups}: not run on {node} since hbcored started. Run "
+    "`hbctl group test`",
     "unverified-disk": "Waiting for {node} to check its disk after a start or reload.",
     "unverified-fencing": "The fence devices have not been checked recently from {node}.",
     "unverified-check": "A health check of {group} has no result on {node}: {checks}.",
