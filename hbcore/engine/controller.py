@@ -674,13 +674,12 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
     if group.phase in (GroupPhase.PROBING, GroupPhase.FOUND):
         group.ownership.revoke_inheritance()
     code = "lease-expired-stall" if refused else "lapsed"
-    is_peers_group = not state.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
     if group.phase is GroupPhase.PROBING:
         lifecycle.expired_ns = at_ns  # handled once the probe has finished
     elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
         lifecycle.expired_ns = 0
         group.log.add("found-shut", "warning", "failure")
-    elif group.phase is GroupPhase.FOUND and is_peers_group and group.definition.takeover_delay_ns:
+    elif group.phase is GroupPhase.FOUND and state.is_assigned_to_peer(group) and group.definition.takeover_delay_ns:
         _stop_unowned(state, group, OwnershipLoss.LEASE_EXPIRED, now_ns)  # as an owner, this node would reserve it
     elif group.phase in ACTIVE_PHASES:
         if not group.is_owner:

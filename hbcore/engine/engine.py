@@ -306,9 +306,7 @@ class Engine:
         A previous pulse process may have cast other votes, so no new vote is cast until a deadtime after pulse started.
         """
         state = self.state
-        state.membership.abstain_until_ns = (
-            min(peer.pulse_started_ns for peer in state.peers.values()) + state.lease.deadtime_ns
-        )
+        state.membership.abstain_until_ns = state.pulse_started_ns + state.lease.deadtime_ns
         for group in state.groups.values():
             if vote := votes.get(group.wire_id):
                 # Backdated, because the vote predates every event of this engine.

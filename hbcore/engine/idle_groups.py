@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.quorum import two_way_peers
 from hbcore.engine.policy import health
 from hbcore.engine.policy.placement import FAILBACK_WAITS, choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
@@ -73,8 +74,7 @@ def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> boo
         return False
     if max(election.after_seq, election.reservation_seq) > state.durable_seq:
         return False  # the vote or reservation is not on disk yet, so it has not been announced
-    two_way_peers = [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
-    if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers):
+    if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers(state, now_ns)):
         return False
     if election.vote == state.node_name:
         if state.group_connectivity(group, now_ns) is Connectivity.FAILED:

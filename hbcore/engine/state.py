@@ -231,6 +231,11 @@ class EngineState:
         return peer
 
     @property
+    def pulse_started_ns(self) -> int:
+        """When pulse started listening. Each `PeerView` has the same copy, from which it measures the first silence."""
+        return next(iter(self.peers.values())).pulse_started_ns
+
+    @property
     def peer_macs(self) -> tuple[bytes, ...]:
         return tuple(mac for peer in self.peers.values() for mac in peer.macs)
 
@@ -467,6 +472,16 @@ class EngineState:
         """Return each peer's latest report on the group, by node name. Peers without one are omitted."""
         reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}
         return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
+
+    def live_run_states(self, group: Group, now_ns: int) -> dict[str, GroupRunState]:
+        """Return the group's state on this node and on each live peer that reports it, by node name."""
+        live = self.live_peers(now_ns)
+        states = {name: report.state for name, report in self.peer_reports(group).items() if name in live}
+        return {self.node_name: group.lifecycle.run_state, **states}
+
+    def is_assigned_to_peer(self, group: Group) -> bool:
+        """True in two-node mode if this node's own record says that the group has had an owner, and is not its own."""
+        return not self.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
 
     def blocked_nodes(self, group: Group) -> list[str]:
         """Return the nodes, possibly including this one, that have given up stopping the group."""

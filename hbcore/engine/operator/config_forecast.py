@@ -241,7 +241,7 @@ def _find_sources(state: EngineState, proposed: ProposedGroups, current: Mapping
 
 def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) -> EngineState:
     """Return a state in which all nodes have loaded the definitions. It shares parts with `state`: do not step it."""
-    groups = {definition.name: _assume_definition(state, definition, now_ns) for definition in proposed.groups}
+    groups = {definition.name: _assume_definition(state, definition) for definition in proposed.groups}
     overrides = state.overrides.copy()
     overrides.configure(proposed.groups, proposed.overrides)
     for name in filter(state.is_omitted, state.groups):
@@ -262,7 +262,7 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
     )
 
 
-def _assume_definition(state: EngineState, definition: GroupDef, now_ns: int) -> Group:
+def _assume_definition(state: EngineState, definition: GroupDef) -> Group:
     group = state.groups.get(definition.name)
     if group is None or group.is_removed:
         group = Group.from_definition(definition, state.lease.deadtime_ns)

@@ -33,7 +33,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     steps, overrides, awaited = [], [], set[str]()
     for group in _include_primaries(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
-        states = _live_states(state, group, now_ns)
+        states = state.live_run_states(group, now_ns)
         if (current is not None and not current.ending) or (
             command.node and command.node != owner and states.get(command.node, SETTLED_STATES[0]) in SETTLED_STATES
         ):
@@ -109,7 +109,7 @@ def find_conflict(state: EngineState, command: Command, now_ns: int) -> CommandP
     group = state.groups.get(command.group)
     if group is None or state.maintenance_of(group.name) is None:
         return None
-    blocked = _live_states(state, group, now_ns).keys() & state.blocked_nodes(group)
+    blocked = state.live_run_states(group, now_ns).keys() & state.blocked_nodes(group)
     if command.verb in MAINTENANCE_VERBS or (blocked and command.verb is CommandVerb.CLEANUP):
         return None
     return _refuse(command, "group-in-maintenance", group=group.name)
@@ -194,12 +194,6 @@ def _select_nodes(state: EngineState, command: Command) -> list[str]:
 
 def _list_restored(command: Command, kind: SettingKind) -> list[str]:
     return [change.subject for change in command.restore if change.kind is kind]
-
-
-def _live_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
-    live = state.live_peers(now_ns)
-    states = {name: report.state for name, report in state.peer_reports(group).items() if name in live}
-    return {state.node_name: group.lifecycle.run_state, **states}
 
 
 def _find_owner(state: EngineState, group: Group, now_ns: int) -> str:

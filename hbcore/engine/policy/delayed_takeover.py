@@ -66,7 +66,7 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
     if find_awaited_owner(state, group, now_ns) or not _is_backed_by_majority(state, group, now_ns):
         return False
     # A vote from the disk has no time. A reservation by an earlier run of hbcored must not count for this election.
-    since_ns = max([group.election.since_ns, *(peer.pulse_started_ns for peer in state.peers.values())])
+    since_ns = max(group.election.since_ns, state.pulse_started_ns)
     if not _has_reserved(state, group, since_s=state.unix_s(since_ns)):
         reason = RECOVERY if _is_still_reserved(state, group) else ""
         _reserve(state, group, state.node_name, now_ns, reason)
@@ -250,7 +250,7 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
                 or (reports[name].ownership is OwnershipState.RELEASED and is_abandoned)
             )
         else:
-            was_owner = not state.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
+            was_owner = state.is_assigned_to_peer(group)
         if was_owner and peer.state(now_ns) is PeerState.LOST:
             return name
     return ""

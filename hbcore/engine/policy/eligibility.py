@@ -46,9 +46,9 @@ def find_move_blocker(state: EngineState, node: str, group: Group, now_ns: int, 
     return find_blocker(state, node, group, now_ns, ignore) or health.find_target_blocker(state, group, node)
 
 
-def find_peer_blocker(state: EngineState, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+def find_peer_blocker(state: EngineState, group: Group, now_ns: int) -> str:
     """Like `find_blocker`, for the peer. Two-node mode only."""
-    return find_blocker(state, state.peer.name, group, now_ns, ignore)
+    return find_blocker(state, state.peer.name, group, now_ns)
 
 
 def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -130,9 +130,7 @@ def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now
 
 def find_instances(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the live nodes, including this one, on which some resource of the group is running."""
-    live = state.live_peers(now_ns)
-    states = {name: report.state for name, report in state.peer_reports(group).items() if name in live}
-    states[state.node_name] = group.lifecycle.run_state
+    states = state.live_run_states(group, now_ns)
     return sorted(name for name, run_state in states.items() if run_state in ACTIVE_STATES)
 
 
