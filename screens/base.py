@@ -146,6 +146,10 @@ class BaseApp(TypeaheadApp):
         """
         raise NotImplementedError
 
+    def get_action(self, action_id: str) -> UiAction:
+        """Return the member of `all_actions` that has this ID."""
+        return next(action for action in self.all_actions if action.id == action_id)
+
     def confirm(
         self,
         command: Action | ChangeRequest,

@@ -201,7 +201,7 @@ class Dashboard(Screen[None]):
 
     def _find_action(self, action_id: str) -> tuple[UiAction, str]:
         """Return an action and the display name of its primary key."""
-        action = next(action for action in self.app.all_actions if action.id == action_id)
+        action = self.app.get_action(action_id)
         return action, "".join(format_keys(action.id, action.keys, self.model.keymap)[:1])
 
     def _paint_tabs(self) -> None:

@@ -58,7 +58,7 @@ class MessageRow(ActionBar):
         self.show_parts((((f" {text}", message.tone),), None), *hints)
 
     def _build_hint(self, action_id: str, label: str) -> tuple[Cell, UiAction]:
-        action = next(action for action in self.app.all_actions if action.id == action_id)
+        action = self.app.get_action(action_id)
         return ((f"  {action.format_key(self.app)}", "key"), (f" {label}", "text")), action
 
 

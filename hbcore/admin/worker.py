@@ -17,6 +17,7 @@ import msgspec
 from hbcore.admin.change import commit_checks, ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
 from hbcore.api.client.public import ControlError
+from hbcore.api.errors import describe_write_error
 from hbcore.api.methods import decode_params
 from hbcore.api.schema.replication import (
     ConfigVersionInfo,
@@ -49,7 +50,7 @@ def main() -> int:
     except ControlError as error:
         _write_reply({"error": error.message})
     except OSError as error:
-        _write_reply({"error": version_sync.describe_write_error(error)})
+        _write_reply({"error": describe_write_error(error)})
     return 0
 
 

@@ -82,3 +82,8 @@ def check_helper_reply(reply: bytes) -> msgspec.Raw:
         message = msgspec.json.decode(reply, type=dict[str, Message])["error"]
         raise ControlError.from_message(message)
     return msgspec.Raw(reply)
+
+
+def describe_write_error(error: OSError) -> Message:
+    """Return the file and the cause of a failure to store configuration files."""
+    return make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)

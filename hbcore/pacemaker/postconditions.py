@@ -112,7 +112,7 @@ def _check_running(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 
 def _describe_state(group: GroupStatus) -> Message:
-    reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
+    reasons = group.all_reasons
     return make_message("pcmk-result", group=group.name, state=group.state, reason=reasons[0].coded if reasons else "")
 
 

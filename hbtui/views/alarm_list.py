@@ -5,7 +5,7 @@ If a node's view is unavailable, the page shows the reason and never guesses.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 
 from msgspec import Struct
 from rich.cells import cell_len
@@ -30,7 +30,7 @@ from hbtui.data.store import STALE_AFTER_S, StatusStore
 from hbtui.views import formatting
 from hbtui.views.glyphs import CONTACT_STYLES
 from hbtui.views.headline import get_marker
-from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since
+from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, seconds_since, shorten_names
 from hbtui.views.sparkline import TextRun
 
 Lines = list[Cell]
@@ -81,12 +81,7 @@ def render_selected(selected: IncidentEntry | RecoveryOption | None, status: Clu
         lines += [cell(f"$ {selected.command}", "calm")] if selected.command else []
     elif selected is not None:
         lines = [*_render_heading(selected, view), *_render_explanation(selected.incident, view)]
-    return _shorten_names(lines, status)
-
-
-def _shorten_names(lines: Iterable[Cell], status: ClusterStatus) -> Lines:
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
-    return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
+    return shorten_names(lines, status)
 
 
 def _render_heading(entry: IncidentEntry, view: ViewContext) -> Iterator[Cell]:
@@ -124,8 +119,8 @@ def render_detail(
     confirmed = [item for item in contradictions if item.confirmed]
     explanation: Lines = []
     if isinstance(selected, IncidentEntry) and selected.is_conflict:  # the nodes' views matter most, so they come first
-        lines = _shorten_names(_render_heading(selected, view), status)
-        explanation = [(), *_shorten_names(_render_explanation(selected.incident, view), status)]
+        lines = shorten_names(_render_heading(selected, view), status)
+        explanation = [(), *shorten_names(_render_explanation(selected.incident, view), status)]
     else:
         lines = render_selected(selected, status, view)
     if any(item.kind in ("owners", "cut") for item in confirmed):

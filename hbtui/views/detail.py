@@ -54,6 +54,7 @@ from hbtui.views.rows import (
     Cell,
     ViewContext,
     seconds_since,
+    shorten_names,
 )
 
 Lines = list[Cell]
@@ -94,8 +95,7 @@ def render_detail(status: ClusterStatus, events: Sequence[ClusterEvent], key: st
         lines = next((render_event(event, view) for event in reversed(events) if event_key(event) == key), None)
     if lines is None:
         return [((format_message("tui-gone", name=name), "muted"),)]
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
-    return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
+    return shorten_names(lines, status)
 
 
 def render_page(

@@ -11,7 +11,7 @@ from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
-from hbtui.views.rows import Cell, ViewContext
+from hbtui.views.rows import Cell, ViewContext, shorten_names
 
 SUMMARY_EVENT = "failover-finished"  # the code of the events that `build_event` creates
 RECENT_S = 60.0  # a finished failover stays above the overview's events for this long, and then is one of them
@@ -93,11 +93,6 @@ def find_by_event(failovers: Sequence[Outage], event: ClusterEvent) -> Outage | 
     return next(matches, None) if event.code == SUMMARY_EVENT else None
 
 
-def _shorten(lines: Sequence[Cell], status: ClusterStatus) -> list[Cell]:
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
-    return [tuple((formatting.shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]
-
-
 def render_summary(failovers: Sequence[Outage], status: ClusterStatus, view: ViewContext) -> list[Cell]:
     """Return at most `MAX_SUMMARY_LINES` lines: the failovers in progress, then those that have just finished.
 
@@ -138,7 +133,7 @@ def render_summary(failovers: Sequence[Outage], status: ClusterStatus, view: Vie
         )
     if omitted := sum(len(batch) for batch in list(batches.values())[len(shown) :] if batch[0].until is None):
         lines.append(((f"{'':9}{glyphs.busy} ", "busy"), (format_message("tui-failover-more", count=omitted), "text")))
-    return _shorten(lines, status)
+    return shorten_names(lines, status)
 
 
 def render_steps(failover: Outage, status: ClusterStatus, view: ViewContext) -> list[Cell]:
@@ -158,4 +153,4 @@ def render_steps(failover: Outage, status: ClusterStatus, view: ViewContext) -> 
         lines.append(render(step.at, _describe_step(step), tone))
     if failover.waiting:
         lines.append(render(status.at + view.lag, failover.waiting, "warn"))
-    return _shorten(lines, status)
+    return shorten_names(lines, status)

@@ -131,7 +131,7 @@ class SettingsPage(TableView):
                 index = GLYPH_MODES.index(self.user_settings.glyphs)
                 self.save_setting(["glyphs"], [GLYPH_MODES[(index + 1) % len(GLYPH_MODES)]])
             case "key":
-                action = next(action for action in self.app.all_actions if action.id == name)
+                action = self.app.get_action(name)
                 dialog = KeyCaptureDialog(action.format_label(self.app), self.model.glyphs)
                 self.app.push_screen(dialog, lambda key: self.rebind_key(action, key) if key else None)
 

@@ -26,7 +26,7 @@ from hbcore.admin.change.version_sync import version_from_api, version_to_api
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.client.last_command import get_invoking_user
-from hbcore.api.errors import RETRYABLE_ERRORS, ControlError
+from hbcore.api.errors import RETRYABLE_ERRORS, ControlError, describe_write_error
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, ValidateConfigResult
 from hbcore.api.undo_id import UndoRecord, encode_record
@@ -448,7 +448,7 @@ class Changeset(Struct, frozen=True):
                 raise ControlError("config-changed-by", by=head.by, command=head.command) from None
             raise ControlError("review-changed", name=name) from None
         except OSError as error:
-            raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
+            raise ControlError.from_message(describe_write_error(error)) from None
 
     def await_loaded(self, version: ConfigVersion) -> None:
         """Wait until every node that is up runs `version`. Raises ControlError if one does not."""

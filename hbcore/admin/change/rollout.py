@@ -615,19 +615,12 @@ def find_start_failure(
 
 
 def _format_reasons(group: GroupStatus) -> str:
-    return join_reasons(
-        add_remedy(message.coded)
-        for message in [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
-    )
+    return join_reasons(add_remedy(message.coded) for message in group.all_reasons)
 
 
 def _list_confirmed_down(status: ClusterStatus) -> list[str]:
     """Return the nodes that have left cleanly, or are fenced or confirmed off."""
-    return [
-        node.name
-        for node in status.nodes
-        if any(reason.code in ("node-stopped", "declared-off") for reason in node.reasons)
-    ]
+    return [node.name for node in status.nodes if node.contact == "left" or node.is_declared_off]
 
 
 def node_change_to_api(change: NodeEdit | None) -> NodeChange | None:

@@ -19,7 +19,7 @@ from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import find_witness_leaks
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
-from hbcore.api.errors import make_message
+from hbcore.api.errors import describe_write_error, make_message
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.replication import ConfigFinding, ConfigVersionInfo, HaCfChange, InstallConfigResult, NodeChange
 from hbcore.config.load import load_config, parse_draft
@@ -102,10 +102,6 @@ def version_from_api(version: ConfigVersionInfo, ha_cf: bytes | None = None) -> 
         undo_record=version.undo_record,
         overrides=msgspec.json.decode(version.overrides or b"[]", type=tuple[Override, ...]),
     )
-
-
-def describe_write_error(error: OSError) -> Message:
-    return make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
 
 
 def accept_version(store: VersionStore, version: ConfigVersionInfo, ha_cf_base: str = "") -> InstallConfigResult:

@@ -19,14 +19,12 @@ from hbcore.model.config import Problem, Severity, SourceLocation
 def select_committed(store: VersionStore, version: StoredVersion) -> dict[str, bytes | None]:
     """Return the files that hbcored loads instead of those in the directory.
 
-    These are the shared files of `version` and, if the node list was edited, the accepted ha.cf. That file is replaced
-    as a whole, because its unicast links belong to its node list.
+    These are the shared files of `version` and, if the node list was edited, the accepted ha.cf.
     """
     files = select_shared(version.files)
     accepted = store.read_accepted_ha_cf()
     with contextlib.suppress(OSError):  # `load_config` reports an unreadable file
-        if check_node_list(accepted, store.read_ha_cf()):
-            files["ha.cf"] = accepted
+        files |= _replace_edited_ha_cf(accepted, store.read_ha_cf())
     return files
 
 
@@ -34,11 +32,14 @@ def select_in_effect(snapshot: StoreSnapshot) -> dict[str, bytes | None]:
     """Like `select_committed`, but with ha.cf even if it is not replaced, so that no later edit of it is loaded."""
     files = select_shared(snapshot.committed.files)
     ha_cf = snapshot.files["ha.cf"]
-    if check_node_list(snapshot.accepted_ha_cf, ha_cf):
-        files["ha.cf"] = snapshot.accepted_ha_cf
-    elif ha_cf is not None:  # `load_config` reports a missing file
+    if ha_cf is not None:  # `load_config` reports a missing file
         files["ha.cf"] = ha_cf
-    return files
+    return files | _replace_edited_ha_cf(snapshot.accepted_ha_cf, ha_cf)
+
+
+def _replace_edited_ha_cf(accepted: bytes | None, ha_cf: bytes | None) -> dict[str, bytes | None]:
+    # The file is replaced as a whole, because its unicast links belong to its node list.
+    return {"ha.cf": accepted} if check_node_list(accepted, ha_cf) else {}
 
 
 def explain_ignored_edits(store: VersionStore, version: StoredVersion, loaded: FileContents, *, is_valid: bool) -> str:

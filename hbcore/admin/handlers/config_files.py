@@ -20,7 +20,7 @@ from hbcore.admin.check import members
 from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.diff import format_config_diff
 from hbcore.admin.dispatch import AdminContext, ChangePlan, answer_query, plan_change
-from hbcore.api.errors import ControlError, make_message
+from hbcore.api.errors import ControlError, describe_write_error, make_message
 from hbcore.api.requests.config_files import HostFiles, InstallFiles, ReadHostFiles
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult
@@ -172,7 +172,7 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
                 atomic_file.write_bytes(path.resolve(), data, mode)
             replaced.append(name)
     except OSError as error:
-        refusal = make_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
+        refusal = describe_write_error(error)
     if refusal is None and request.reload_keys and (reason := asyncio.run(reload_authkeys())):
         refusal = make_message("install-keys-not-loaded", reason=reason)
     written = [name for name in replaced if after[name] is not None]

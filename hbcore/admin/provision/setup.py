@@ -349,7 +349,7 @@ def _list_pending(status: ClusterStatus, config: ClusterConfig) -> Iterator[str]
 
 
 def _join_reasons(group: GroupStatus) -> str:
-    reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
+    reasons = group.all_reasons
     return join_sentences(message.coded for message in reasons)
 
 

@@ -492,6 +492,11 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         return self.state in ("starting", "started", "blocked")
 
     @property
+    def all_reasons(self) -> list[Message]:
+        """The reasons of the group, followed by those of its resources."""
+        return [*self.reasons, *(reason for resource in self.resources for reason in resource.reasons)]
+
+    @property
     def started_instances(self) -> int:
         """The number of instances of a clone or bundle that run completely."""
         return sum(instance.state == "started" for instance in self.placements)

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.errors import ControlError, check_helper_reply, make_message
+from hbcore.api.errors import ControlError, check_helper_reply, describe_write_error, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
 from hbcore.api.schema.base import ApiStruct, EmptyPayload, Message
@@ -91,7 +91,7 @@ def store_prepared(store: VersionStore, version: ConfigVersionInfo) -> None:
     try:
         store.write_prepared(version.id, version.number, msgspec.msgpack.encode(version))
     except OSError as error:
-        raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
+        raise ControlError.from_message(describe_write_error(error)) from None
 
 
 class ConfigWorkerClient:

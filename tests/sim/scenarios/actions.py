@@ -116,18 +116,22 @@ def has_protection_gaps(config: ClusterConfig) -> bool:
     return not config.fencing and not config.uses_majority
 
 
-def _inject(machine: SimMachine, rng: RandomStream, kind: str, detail: str = "", amount: int = 0) -> None:
+def inject(machine: SimMachine, kind: str, duration_ns: int, detail: str = "", amount: int = 0) -> None:
+    """Inject a fault of `faults.INJECTORS` now, if it applies to the machine."""
+    inject_if_applicable(machine.world, FaultSpec(0, kind, machine.index, DEVICE, duration_ns, amount, detail))
+
+
+def _inject_if_covered(machine: SimMachine, rng: RandomStream, kind: str, detail: str = "", amount: int = 0) -> None:
     if has_protection_gaps(machine.config) and kind not in FAULTS_WITHOUT_GAPS:
         return
-    fault = FaultSpec(0, kind, machine.index, DEVICE, _draw_duration_ns(machine.world, rng), amount, detail)
-    inject_if_applicable(machine.world, fault)
+    inject(machine, kind, _draw_duration_ns(machine.world, rng), detail, amount)
 
 
 def from_catalog(kind: str, *details: str, amounts: Sequence[int] = (0,)) -> Action:
     """Return an action that injects a fault of `faults.INJECTORS` for a while, with one of the details and amounts."""
 
     def action(machine: SimMachine, rng: RandomStream) -> None:
-        _inject(machine, rng, kind, rng.choice(details or ("",)), rng.choice(amounts))
+        _inject_if_covered(machine, rng, kind, rng.choice(details or ("",)), rng.choice(amounts))
 
     action.__name__ = kind
     return action
@@ -136,14 +140,14 @@ def from_catalog(kind: str, *details: str, amounts: Sequence[int] = (0,)) -> Act
 def blackout(machine: SimMachine, rng: RandomStream) -> None:
     """Cut the power of all nodes. They boot in any order."""
     for other in machine.world.machines:
-        _inject(other, rng, "power")
+        _inject_if_covered(other, rng, "power")
 
 
 def _cut_heartbeats(machine: SimMachine, rng: RandomStream) -> None:
     peers = rng.choice([machine.peers, [rng.choice(machine.peers)]])
     outgoing = [f"{machine.name}>{peer.name}" for peer in peers]
     incoming = [f"{peer.name}>{machine.name}" for peer in peers]
-    _inject(machine, rng, "cut-heartbeats", " ".join(rng.choice([outgoing, incoming, outgoing + incoming])))
+    _inject_if_covered(machine, rng, "cut-heartbeats", " ".join(rng.choice([outgoing, incoming, outgoing + incoming])))
 
 
 def _drop_output(machine: SimMachine, rng: RandomStream) -> None:
@@ -160,7 +164,7 @@ def _drop_pings(machine: SimMachine, rng: RandomStream) -> None:
 
 def _crash_point(machine: SimMachine, rng: RandomStream) -> None:
     detail = f"{rng.choice(('power', 'daemon', 'pulse'))} {rng.choice(CRASH_EFFECTS)}"
-    _inject(machine, rng, "crash-point", detail, rng.choice(range(5)))
+    _inject_if_covered(machine, rng, "crash-point", detail, rng.choice(range(5)))
 
 
 def _failing_fence_devices(machine: SimMachine, rng: RandomStream) -> None:
@@ -367,7 +371,7 @@ def leave(machine: SimMachine, rng: RandomStream) -> None:
 
 def restart_cluster(machine: SimMachine, rng: RandomStream) -> None:
     for other in machine.world.machines:
-        _inject(other, rng, "shutdown")
+        _inject_if_covered(other, rng, "shutdown")
 
 
 def _fence(machine: SimMachine, rng: RandomStream) -> None:

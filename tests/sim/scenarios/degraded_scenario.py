@@ -19,9 +19,8 @@ from tests.support.sim import configs, faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.majority import MajorityChecker
-from tests.support.sim.majority_scenario import MajorityRunResult, inject_if_applicable
+from tests.support.sim.majority_scenario import MajorityRunResult
 from tests.support.sim.rng import RandomStream
 from tests.support.sim.swarm import Swarm
 
@@ -49,10 +48,6 @@ def _draw_config(rng: RandomStream, swarm: Swarm) -> ClusterConfig:
     return configs.with_short_waits(config)
 
 
-def _inject(machine: SimMachine, kind: str, duration_ns: int, detail: str = "", amount: int = 0) -> None:
-    inject_if_applicable(machine.world, FaultSpec(0, kind, machine.index, configs.DEVICE, duration_ns, amount, detail))
-
-
 # -- Degradations ------------------------------------------------------------------------------------------------------
 
 
@@ -62,24 +57,24 @@ def _draw_duration_ns(machine: SimMachine, rng: RandomStream) -> int:
 
 
 def _dead_gateway(machine: SimMachine, rng: RandomStream) -> None:
-    _inject(machine, "ping", UNTIL_REPAIR_NS)
+    actions.inject(machine, "ping", UNTIL_REPAIR_NS)
 
 
 def _lost_pings(machine: SimMachine, rng: RandomStream) -> None:
-    _inject(machine, "ping", _draw_duration_ns(machine, rng), "one")
+    actions.inject(machine, "ping", _draw_duration_ns(machine, rng), "one")
 
 
 def _stalled_daemon(machine: SimMachine, rng: RandomStream) -> None:
-    _inject(machine, "hang", _draw_duration_ns(machine, rng))
+    actions.inject(machine, "hang", _draw_duration_ns(machine, rng))
 
 
 def _crashing_process(machine: SimMachine, rng: RandomStream) -> None:
-    crash = partial(_inject, machine, rng.choice(("kill-daemon", "kill-pulse")), 0)
+    crash = partial(actions.inject, machine, rng.choice(("kill-daemon", "kill-pulse")), 0)
     machine.world.schedule(rng.duration_ns(0, MAX_DEGRADATION_MS / 2), crash)
 
 
 def _faulty_disk(machine: SimMachine, rng: RandomStream) -> None:
-    _inject(machine, "disk", _draw_duration_ns(machine, rng), rng.choice(("slow", "full")), amount=800)
+    actions.inject(machine, "disk", _draw_duration_ns(machine, rng), rng.choice(("slow", "full")), amount=800)
 
 
 def _slow_status(machine: SimMachine, rng: RandomStream) -> None:
@@ -106,7 +101,7 @@ def _degrade(machines: list[SimMachine], rng: RandomStream) -> None:
 
 def _until_repair(kind: str, detail: str = "") -> Action:
     def action(machine: SimMachine, rng: RandomStream) -> None:
-        _inject(machine, kind, UNTIL_REPAIR_NS, detail)
+        actions.inject(machine, kind, UNTIL_REPAIR_NS, detail)
 
     action.__name__ = kind
     return action
@@ -116,7 +111,7 @@ def _partition(machine: SimMachine, rng: RandomStream) -> None:
     """Separate the nodes. ARP still passes if a group has no other protection (safety.md 4, gap H2)."""
     config = machine.config
     is_protected = config.uses_majority or config.fences_all_groups or all(group.exclusive for group in config.groups)
-    _inject(machine, "pair" if is_protected else "all-heartbeats", UNTIL_REPAIR_NS)
+    actions.inject(machine, "pair" if is_protected else "all-heartbeats", UNTIL_REPAIR_NS)
 
 
 def _change_deadtime(machine: SimMachine, rng: RandomStream) -> None:
