@@ -14,12 +14,12 @@ from hbcore.host.services import has_systemd, query_units, reload_systemd
 
 
 def describe_release(config_dir: Path) -> list[Message]:
-    """Return the steps of `remove_gates`, and the state in which it leaves each unit that does not start at boot.
+    """Return the steps of `remove_unit_gates`, and the state in which it leaves each unit that does not start at boot.
 
     Raises:
         OSError: systemd does not answer.
     """
-    gated = unit_gates.read_gates()
+    gated = unit_gates.read_unit_gates()
     config = load_config(config_dir).draft
     configured = map_units(config.groups if config else (), AgentPaths(config_dir))
     steps = [make_message("gates-step-remove", unit=name) for name in gated]
@@ -29,7 +29,7 @@ def describe_release(config_dir: Path) -> list[Message]:
     return steps
 
 
-def remove_gates() -> list[Message]:
+def remove_unit_gates() -> list[Message]:
     """Disable the units that have a gate, and remove the gates. hbcored must be stopped. This can be repeated.
 
     Returns:
@@ -40,7 +40,7 @@ def remove_gates() -> list[Message]:
     """
     node = get_local_node_name()
     try:
-        kept = unit_gates.release_gates()
+        kept = unit_gates.release_unit_gates()
         if has_systemd():
             reload_systemd()
     except OSError as error:

@@ -18,7 +18,7 @@ from hbcore.agents.hooks import HookRunner
 from hbcore.agents.runner import ResourceRunner
 from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.priority import PriorityBoost
@@ -71,7 +71,7 @@ class EffectExecutor:
         runner: ResourceRunner,
         hooks: HookRunner,
         addresses: VipManager,
-        gates: GateManager,
+        gates: AddressGateManager,
         mounts: NetworkMountMonitor,
         claims: StandbyClaims,
         release_check: ReleaseCheck,

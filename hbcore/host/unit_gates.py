@@ -21,7 +21,7 @@ from hbcore.paths import DEFAULT_RUNTIME_DIR
 
 UNIT_DIR = Path("/etc/systemd/system")
 GATE_NAME = "zz-hbcored-gate.conf"  # after override.conf, because an empty assertion erases all earlier ones
-MOUNTS_NAME = "zz-assert-mounts.conf"  # see `release_gates`
+MOUNTS_NAME = "zz-assert-mounts.conf"  # see `release_unit_gates`
 PERMIT_DIR = Path(DEFAULT_RUNTIME_DIR, "permits")
 RELOAD_MARKER = Path(DEFAULT_RUNTIME_DIR, "gates-changed")  # exists until systemd has loaded a change
 
@@ -56,18 +56,18 @@ def _render_drop_in(header: str, assertions: Iterable[str]) -> str:
 # -- Gates -------------------------------------------------------------------------------------------------------------
 
 
-def read_gates() -> dict[str, str]:
+def read_unit_gates() -> dict[str, str]:
     """Return the text of each installed gate, by unit."""
     return {path.parent.stem: read_text(path) for path in sorted(UNIT_DIR.glob(f"*.d/{GATE_NAME}"))}
 
 
-def install_gates(gates: Mapping[str, UnitGate]) -> None:
+def install_unit_gates(gates: Mapping[str, UnitGate]) -> None:
     """Make these the only gates on this host, and reload systemd if that is a change.
 
     A unit that loses its gate is disabled. This can block for seconds.
     """
     wanted = {unit: render_gate(unit, gate) for unit, gate in gates.items()}
-    installed = read_gates()
+    installed = read_unit_gates()
     errors = []
     for unit in sorted({*wanted, *installed}):
         if wanted.get(unit) == installed.get(unit):
@@ -85,7 +85,7 @@ def install_gates(gates: Mapping[str, UnitGate]) -> None:
         raise errors[0]
 
 
-def release_gates() -> dict[str, Path]:
+def release_unit_gates() -> dict[str, Path]:
     """Remove all gates and permits, because hbcored no longer manages this host. The caller reloads systemd.
 
     The assertions of mount points move to a drop-in of their own. The units are disabled, but another unit could still
@@ -95,7 +95,7 @@ def release_gates() -> dict[str, Path]:
         That drop-in, for each unit that has received one.
     """
     kept = {}
-    for unit, text in read_gates().items():
+    for unit, text in read_unit_gates().items():
         if assertions := [line for line in text.splitlines() if line.startswith((_MOUNT_ASSERTION, _MOUNT_CONDITION))]:
             kept[unit] = _build_path(unit, MOUNTS_NAME)
             _write_drop_in(kept[unit], _render_drop_in(_MOUNTS_HEADER, assertions))

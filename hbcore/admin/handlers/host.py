@@ -130,7 +130,7 @@ def plan_remove_gates(request: RemoveGates, context: AdminContext) -> ChangePlan
         raise ControlError("gates-daemon-running", node=get_local_node_name())
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
-        return ApplyResult(changed=True, messages=unit_release.remove_gates())
+        return ApplyResult(changed=True, messages=unit_release.remove_unit_gates())
 
     steps = unit_release.describe_release(context.config_dir)
     return ChangePlan(DraftResult(command=context.command, steps=steps), apply)

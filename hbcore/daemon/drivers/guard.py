@@ -14,7 +14,7 @@ from hbcore.model.config import GroupDef, Timing
 from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
-class GateManager:
+class AddressGateManager:
     """The installer of gates: the nftables entries that block a virtual IP address unless its lease is valid."""
 
     def __init__(

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from hbcore.daemon.address_assignment import AddressAssignment
 from hbcore.daemon.drivers.connection_reset import ConnectionResetter, find_started_ips
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.engine.engine import Engine
 from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.service import NeighborService
@@ -49,7 +49,7 @@ class NetworkDriver:
         self._netlink = NetlinkClient()
         self._vips: list[Address] = []
         self.assignment = AddressAssignment(engine)
-        self.gates = GateManager(
+        self.gates = AddressGateManager(
             config.timing,
             lambda: self.assignment.definitions,
             lambda ips: send(protocol.GatesRemoved(ips)),

@@ -94,7 +94,7 @@ class UnitGateDriver:
 
     async def _install(self, gates: Mapping[str, UnitGate]) -> list[UnitWarning]:
         try:
-            await asyncio.to_thread(unit_gates.install_gates, gates)
+            await asyncio.to_thread(unit_gates.install_unit_gates, gates)
             self._write_permits()
         except OSError as error:
             reason = f"{error.filename or unit_gates.UNIT_DIR}: {error.strerror}"

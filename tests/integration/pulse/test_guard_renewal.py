@@ -1,4 +1,4 @@
-"""Test pulse's `GuardRenewer` together with the daemon's `GateManager`, against the real kernel."""
+"""Test pulse's `GuardRenewer` together with the daemon's `AddressGateManager`, against the real kernel."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.engine.pulse.effects import LeaseRenewal, RenewLeases
 from hbcore.engine.pulse.leases import LeaseTable
 from hbcore.host import clock
@@ -108,7 +108,7 @@ def test_failed_gate_installation_is_reported_as_missing_guard_and_retried() -> 
 def test_gate_manager_follows_the_definition_in_use_and_reports_errors() -> None:
     definitions = [replace(WEB, guard=Wanted.OFF)]
     removed: list[str] = []
-    daemon = GateManager(Timing(), lambda: tuple(definitions), removed.extend)
+    daemon = AddressGateManager(Timing(), lambda: tuple(definitions), removed.extend)
     assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), "the group's guard is off"
     definitions[0] = WEB
     assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), (
@@ -134,7 +134,7 @@ def test_gate_reinstalled_after_a_late_start_is_reopened() -> None:
     group = replace(
         WEB, resources=tuple(Resource(ip, "address", "IPaddr2", (), Address(ip, 24)) for ip in (V4, OTHER4))
     )
-    daemon = GateManager(
+    daemon = AddressGateManager(
         LONG_TIMING,
         lambda: (group,),
         pulse.on_gates_removed,

@@ -19,7 +19,7 @@ import pytest
 
 from hbcore.daemon.drivers import connection_reset
 from hbcore.daemon.drivers.connection_reset import ConnectionResetter
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import ClientFlows
@@ -105,7 +105,7 @@ async def tickles_wait_for_the_gate_to_open() -> None:
     add_loopback_addresses(SERVER4, CLIENT4)
     client, flow = make_orphaned_client(TcpServer())
     web = GroupDef("web", ("a", "b"), (Resource(SERVER4, "address", "IPaddr2", (), Address(SERVER4)),), exclusive=False)
-    gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+    gates = AddressGateManager(Timing(), lambda: (web,), lambda ips: None)
     gates.on_guard_status("")
     assert gates.install_gates([SERVER4]) == "" and gates.is_silenced(SERVER4)
     host, guard = Host(gates.is_silenced), Guard()

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.model.config import GuardMode as GuardMode
 from hbcore.model.config import Timing
@@ -147,7 +147,7 @@ def test_pulse_revokes_a_restored_lease() -> None:
 
 @in_namespace
 def test_restored_gate_does_not_block_an_unguarded_group() -> None:
-    daemon = GateManager(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
+    daemon = AddressGateManager(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
     assert Guard().install_gates([Gate(V4)]) == ""
     load(FLUSH + ruleset())
     assert daemon.install_gates([V4]) == ""

@@ -20,7 +20,7 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.neighbor.announcer import VERIFICATION_TTL_NS
@@ -589,7 +589,7 @@ async def announcements_pause_while_the_gate_is_closed() -> None:
         host.add_base_address()
         guard = Guard()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), exclusive=False)
-        gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+        gates = AddressGateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
         host.arp = NeighborService(
             host.addresses.filter_present, host.observed.extend, PROBE_MARK, is_silenced=gates.is_silenced
@@ -679,7 +679,7 @@ async def address_is_not_added_if_its_gate_cannot_be_installed() -> None:
     async with local_host() as host:
         host.add_base_address()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), exclusive=False)
-        gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+        gates = AddressGateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
         addresses = VipManager(host.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER_VIP), 0, None)]
@@ -706,7 +706,7 @@ async def leftover_address_is_removed_before_its_stale_gate() -> None:
             "web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)), exclusive=False
         )
         definitions = [web]
-        gates = GateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
+        gates = AddressGateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
         gates.on_guard_status("")
         addresses = VipManager(host.netlink, [VIP, OTHER_VIP], gates=gates)
         assert {result[0] for result in await addresses.add([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.drivers.guard import AddressGateManager
 from hbcore.daemon.monitors import host_facts
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Gate
@@ -430,7 +430,7 @@ async def stale_gate_of_a_link_local_address_is_removed() -> None:
             "web", ("a", "b"), (Resource(LINK_LOCAL_VIP, "address", "IPv6addr", address=vip),), exclusive=False
         )
         definitions = [web]
-        gates = GateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
+        gates = AddressGateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
         gates.on_guard_status("")
         addresses = VipManager(host.netlink, [LINK_LOCAL_VIP], gates=gates)
         assert (await addresses.add([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.is_silenced(
@@ -545,7 +545,7 @@ async def stale_gate_of_an_unconfigured_address_is_removed_at_startup() -> None:
     async with ipv6_host() as host:
         restored = KernelGuard()
         assert restored.install_gates([Gate(OFF_PREFIX), Gate("203.0.113.9")]) == ""
-        gates = GateManager(Timing(), tuple, lambda ips: None)
+        gates = AddressGateManager(Timing(), tuple, lambda ips: None)
         await VipManager(host.netlink, [], gates=gates).remove_stale_gates([])
         assert "hbcore" not in ruleset()
         gates.close()
