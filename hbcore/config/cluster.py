@@ -66,17 +66,6 @@ class ParsedFiles(Struct, frozen=True):
     haresources_failed: bool = False
 
 
-def assemble(
-    parsed: ParsedFiles, node: str | None = None, file_names: tuple[str, str, str] = FILE_NAMES
-) -> tuple[ClusterConfig | None, tuple[Problem, ...]]:
-    """Combine the parsed configuration files, and return the configuration (None if invalid) and the problems.
-
-    The arguments are those of `build_draft`.
-    """
-    draft, problems = build_draft(parsed, node, file_names)
-    return (draft if is_valid(draft, problems) else None), problems
-
-
 def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
     """True if a configuration from `build_draft` may be run: there are no errors, and it has enough nodes.
 

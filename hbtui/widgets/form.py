@@ -504,9 +504,9 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
         self.post_message(self.Changed(self, key))
         return True
 
-    def set_fields(self, fields: Sequence[FormField], values: Mapping[str, str] | None = None) -> None:
-        """Replace the fields. Those with the same key keep their value and the focus, unless `values` sets another."""
-        self._define_fields(fields, values or {})
+    def set_fields(self, fields: Sequence[FormField]) -> None:
+        """Replace the fields. Those with the same key keep their value and the focus."""
+        self._define_fields(fields, {})
         if self.is_attached:
             self.call_next(self._rebuild)
 

@@ -111,8 +111,8 @@ class LineView(ScrollView, can_focus=True):
                 break
         return Strip(segments, width - remaining)
 
-    def build_padded_strip(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
-        return self.build_strip(runs, width, cursor).adjust_cell_length(width, self.resolve_style("text", cursor))
+    def build_padded_strip(self, runs: Cell, width: int) -> Strip:
+        return self.build_strip(runs, width).adjust_cell_length(width, self.resolve_style("text"))
 
     def build_blank_strip(self, width: int) -> Strip:
         if not self.stale:

@@ -41,6 +41,7 @@ from hbcore.model.config import (
     Timing,
 )
 from hbcore.model.timing import PROFILES, WATCHDOG_NS, compute_lease_timing, unfenced_takeover_ns
+from tests.support.config.profiles import assemble
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/reference/hbcore.yaml.md"
@@ -91,7 +92,7 @@ def _load_minimal_config() -> ClusterConfig:
         haresources.parse("node1 192.0.2.1 httpd\n")[0],
         hbcore_yaml.parse(f"schema: {hbcore_yaml.SCHEMA_VERSION}\nfencing: {{node1: {{agent: fence_apc}}}}\n")[0],
     )
-    config, problems = cluster.assemble(parsed)
+    config, problems = assemble(parsed)
     assert config is not None, problems
     return config
 

@@ -137,7 +137,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     path = ("fencing", node)
     entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
     existing = [device for entry in entries for device in _list_members(entry)]
-    device = _build_device(request, node, editor, existing)
+    device = _build_device(request, editor, existing)
     if entries == [device] or (device in existing and not request.replace):
         return _plan_with_protection(editor)
     fence_metadata.require_valid_device(node, device)
@@ -185,7 +185,7 @@ def _require_agent_name(agent: str) -> None:
         raise ControlError("fence-agent-invalid", example=args.get("agent", "fence_ipmilan"))
 
 
-def _build_device(request: AddFenceDevice, node: str, editor: GroupFileEditor, existing: Sequence[Entry]) -> Entry:
+def _build_device(request: AddFenceDevice, editor: GroupFileEditor, existing: Sequence[Entry]) -> Entry:
     """Return the device as hbcore.yaml holds it. Its secrets are added to the draft, unless they are already stored."""
     device = {"agent": request.agent}
     # Prefer the file of the device that is being repeated, in case several files hold the same secret.

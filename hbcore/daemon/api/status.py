@@ -117,7 +117,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> ClusterSt
             if name not in unrelated[peer.name]
         ],
         groups=[_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
-        location_overrides=[r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
+        location_overrides=[r for g in state.groups.values() if (r := _build_pin(state, g))],
         state_overrides=[*_build_overrides(state)],
         at=time.time(),
         version=__version__,
@@ -525,7 +525,7 @@ def _format_agent(resource: Resource) -> str:
     return "address" if resource.address else f"{resource.agent}:{resource.kind}"
 
 
-def _build_pin(state: EngineState, group: Group, now_ns: int) -> LocationOverride | None:
+def _build_pin(state: EngineState, group: Group) -> LocationOverride | None:
     node = state.pinned_node(group.name)
     override = state.overrides.get("pin", group.name)
     if not node or override is None:

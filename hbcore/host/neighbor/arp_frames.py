@@ -136,14 +136,14 @@ def compile_bpf(
     return b"".join(packed)
 
 
-def merge_ranges(numbers: Collection[int], max_ranges: int = _MAX_RANGES) -> list[tuple[int, int]]:
+def merge_ranges(numbers: Collection[int]) -> list[tuple[int, int]]:
     """Return (first, last) for each run of consecutive numbers, in order.
 
-    If there are more than `max_ranges` runs, the closest ones are merged.
+    If there are more than `_MAX_RANGES` runs, the closest ones are merged.
     """
     ordered = sorted(numbers)
     gaps = sorted(
         (low - high, index) for index, (high, low) in enumerate(itertools.pairwise(ordered), 1) if low - high > 1
     )
-    cuts = [0, *sorted(index for _, index in gaps[-(max_ranges - 1) :]), len(ordered)]
+    cuts = [0, *sorted(index for _, index in gaps[-(_MAX_RANGES - 1) :]), len(ordered)]
     return [(ordered[begin], ordered[end - 1]) for begin, end in itertools.pairwise(cuts)] if ordered else []

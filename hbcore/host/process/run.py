@@ -154,14 +154,7 @@ async def capture_output(*argv: str) -> bytes | None:
     return result.stdout if result.returncode == 0 else None
 
 
-async def call_helper(
-    argv: Sequence[str],
-    request: bytes,
-    timeout_s: float,
-    env: Mapping[str, str] | None = None,
-    *,
-    keep_running: bool = False,
-) -> bytes:
+async def call_helper(argv: Sequence[str], request: bytes, timeout_s: float, *, keep_running: bool = False) -> bytes:
     """Start a helper process and return its first line of output, without waiting for its exit.
 
     The helper may outlive the event loop, so a thread owns its pipes and reaps it: an asyncio transport can only be
@@ -171,7 +164,6 @@ async def call_helper(
         argv: The helper's command line.
         request: Written to its stdin, which is then closed.
         timeout_s: How long to wait for the line.
-        env: Its whole environment; by default that of this process.
         keep_running: Do not kill it on timeout or cancellation.
 
     Raises:
@@ -179,7 +171,7 @@ async def call_helper(
         TimeoutError: No line arrived in time.
     """
     process = subprocess.Popen(  # noqa: ASYNC220 - asyncio starts its subprocesses in the same way
-        argv, env=env, start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        argv, start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     )
     first_line: Future[bytes] = Future()
     first_line.set_running_or_notify_cancel()  # from now on, cancellation cannot make set_result() fail

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -30,7 +29,6 @@ INIT = """#!/bin/sh
 # Short-Description: A web server
 ### END INIT INFO
 """
-Write = Callable[..., None]
 
 
 @pytest.fixture

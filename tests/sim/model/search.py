@@ -20,7 +20,6 @@ from tests.sim.model.topology import Reachability
 # tests/support/sim/invariants/checker.py).
 GAP_LOOKBACK_TICKS = 30
 MAX_SETTLE_TICKS = 400  # an undisturbed pair must repeat a state within this many ticks
-FAULT_ACTIONS = ("break", "off", "freeze")
 
 
 class Finding(Struct):

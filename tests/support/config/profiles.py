@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hbcore.admin.check.preflight import format_problems
-from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.cluster import ParsedFiles, build_draft, is_valid
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.model.config import ClusterConfig, Problem, Severity
 
@@ -36,3 +36,9 @@ def parse_valid(timing: str, yaml: str, groups: str = HARESOURCES) -> ClusterCon
 def config_errors(timing: str, yaml: str, groups: str = HARESOURCES) -> list[str]:
     _, problems = parse_config(timing, yaml, groups)
     return format_problems(p for p in problems if p.severity is Severity.ERROR)
+
+
+def assemble(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterConfig | None, tuple[Problem, ...]]:
+    """Like `build_draft`, but with None in place of an invalid configuration."""
+    draft, problems = build_draft(parsed, node)
+    return (draft if is_valid(draft, problems) else None), problems

@@ -33,7 +33,6 @@ PORT = 7
 REPLY_TIMEOUT_S = 0.25  # replies take about 0.1 ms; `assert_observed` retries for those that are late
 TIMEOUT_S = 60
 _ETH_ALL = 3
-_OUTGOING = 4
 _CLOCK_MONOTONIC_COARSE = 6
 T = TypeVar("T")
 

@@ -443,8 +443,3 @@ async def serving(cluster: FakeCluster, path: Path) -> AsyncIterator[ApiServer]:
         publisher.cancel()
         await server.close()
         cluster.server = None
-
-
-async def serve_forever(path: Path, status: ClusterStatus) -> None:
-    async with serving(FakeCluster(status), path):
-        await asyncio.Event().wait()

@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from hbcore.admin.check.preflight import format_problems, problems_to_json
-from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.cluster import ParsedFiles
 from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import KNOWN
@@ -22,6 +22,7 @@ from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.config.invalid_configs import BASE, INVALID_CONFIGS
+from tests.support.config.profiles import assemble
 
 pytestmark = pytest.mark.system
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.cluster import ParsedFiles
 from hbcore.config.parsers import ha_cf, haresources
+from tests.support.config.profiles import assemble
 
 AGENT = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.100"
 OTHER = "ocf:heartbeat:IPsrcaddr::ipaddress=10.0.0.101"

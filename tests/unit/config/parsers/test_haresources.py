@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.cluster import ParsedFiles
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.ha_cf import parse as parse_ha_cf
 from hbcore.config.parsers.hbcore_yaml import parse as parse_yaml
@@ -12,6 +12,7 @@ from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import Address, Severity
 from hbcore.model.heartbeat import MAX_NAME
+from tests.support.config.profiles import assemble
 
 HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"
 

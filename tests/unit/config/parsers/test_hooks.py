@@ -8,6 +8,7 @@ from hbcore.config import cluster
 from hbcore.config.edit import group_edit
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.model.config import SECOND, Hook, HookEvent
+from tests.support.config.profiles import assemble
 
 HARESOURCES = "node1 192.0.2.1\n"
 
@@ -22,7 +23,7 @@ def load_hooks(yaml: str, resources: str = HARESOURCES) -> tuple[Hook, ...]:
     files = cluster.ParsedFiles(
         ha_cf.parse("node node1 node2\nbcast eth0\n")[0], haresources.parse(resources)[0], options
     )
-    config, _ = cluster.assemble(files)
+    config, _ = assemble(files)
     assert config is not None
     return config.groups[0].hooks
 
