@@ -75,21 +75,18 @@ def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
     return not has_errors and len(draft.nodes) >= members.MIN_NODES
 
 
-def build_draft(
-    parsed: ParsedFiles, node: str | None = None, file_names: tuple[str, str, str] = FILE_NAMES
-) -> tuple[ClusterConfig, tuple[Problem, ...]]:
+def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterConfig, tuple[Problem, ...]]:
     """Build a configuration even if checks fail, so that it can be inspected for further problems.
 
     Args:
         parsed: The results of the parsers.
         node: The local node's name, if known. It must be listed in ha.cf.
-        file_names: The names under which ha.cf, haresources and hbcore.yaml are reported.
 
     Returns:
         The draft, which must not be run unless `is_valid` accepts it, and the problems found. These do not include the
         parsers' problems.
     """
-    ha_report, resources_report, yaml_report = (ProblemReport(file) for file in file_names)
+    ha_report, resources_report, yaml_report = (ProblemReport(file) for file in FILE_NAMES)
     parsed = merge_params(parsed, yaml_report)
     nodes = tuple(n.word for n in parsed.ha_cf.nodes)
     _check_local_node(parsed, node, ha_report)
@@ -106,7 +103,7 @@ def build_draft(
     for line in parsed.groups:
         prefer = options[line.name].prefer if nodes_valid and line.name in options else ()
         preferences.append(members.build_preference_order(line.node, prefer, nodes, witnesses, yaml_report))
-    groups = _build_groups(parsed, preferences, options, resources_report, yaml_report, file_names)
+    groups = _build_groups(parsed, preferences, options, resources_report, yaml_report)
 
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
     if not has_errors:  # otherwise the timers or the group count may be wrong
@@ -190,11 +187,10 @@ def _build_groups(
     options: dict[str, GroupOptions],
     resources_report: ProblemReport,
     yaml_report: ProblemReport,
-    file_names: tuple[str, str, str],
 ) -> tuple[GroupDef, ...]:
     """Combine each line of haresources with its node order and options, and check the groups against each other."""
     groups = tuple(
-        _build_group(g, prefer, options.get(g.name), file_names, yaml_report)
+        _build_group(g, prefer, options.get(g.name), yaml_report)
         for g, prefer in zip(parsed.groups, preferences, strict=True)
     )
     groups = tuple(_apply_drbd_rules(g, options.get(g.name), parsed.ha_cf, yaml_report) for g in groups)
@@ -235,7 +231,6 @@ def _build_group(
     group: GroupLine,
     prefer: tuple[str, ...],
     options: GroupOptions | None,
-    file_names: tuple[str, str, str],
     report: ProblemReport,
 ) -> GroupDef:
     options = options or GroupOptions(group.name)
@@ -243,7 +238,7 @@ def _build_group(
     if declared := options.values.get("exclusive"):
         exclusive = declared.word == "true"
         reason = "weight-tagged"
-        source = f"{file_names[2]}:{declared.line}"
+        source = f"{report.file}:{declared.line}"
         if not exclusive:
             _check_non_exclusive(group, options, report)
     resources = _apply_policies(group, options, exclusive, report)
@@ -257,7 +252,7 @@ def _build_group(
         exclusive,
         reason,
         source,
-        SourceLocation(file_names[1], group.line),
+        SourceLocation("haresources", group.line),
         title=options.title,
         hooks=options.hooks,
         takeover_delay_ns=MANUAL_TAKEOVER if failover.word == "manual" else failover.delay_ns,
