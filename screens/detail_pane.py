@@ -50,7 +50,7 @@ class DetailPane(TextPane):
         kind, __, name = self._key.partition(":")
         group_name, __, resource_name = name.partition("/") if kind == "resource" else (name, "", "")
         available = kind in ("group", "resource") and model.history_point is None and model.source.supports("output")
-        group = next((g for g in status.groups if g.name == group_name), None) if available and status else None
+        group = status.find_group(group_name) if available and status else None
         if group is None:
             self._outputs = []
             self._output_state = None

@@ -40,10 +40,10 @@ from hbcore.model.config import (
     Media,
     Problem,
     Resource,
-    Severity,
     SourceLocation,
     StaleData,
     Timing,
+    has_errors,
 )
 from hbcore.model.heartbeat import compute_group_id
 from hbcore.model.timing import STANDARD
@@ -71,8 +71,7 @@ def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
 
     The node count is checked separately, because a missing node is not reported if an unparsable line may contain it.
     """
-    has_errors = any(problem.severity is Severity.ERROR for problem in problems)
-    return not has_errors and len(draft.nodes) >= members.MIN_NODES
+    return not has_errors(problems) and len(draft.nodes) >= members.MIN_NODES
 
 
 def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterConfig, tuple[Problem, ...]]:
@@ -105,8 +104,8 @@ def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterCo
         preferences.append(members.build_preference_order(line.node, prefer, nodes, witnesses, yaml_report))
     groups = _build_groups(parsed, preferences, options, resources_report, yaml_report)
 
-    has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
-    if not has_errors:  # otherwise the timers or the group count may be wrong
+    has_failed = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
+    if not has_failed:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
     config = ClusterConfig(
         cluster=parsed.ha_cf.cluster,

@@ -17,7 +17,7 @@ from msgspec import Struct
 from hbcore.config import cluster
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml, tunnel_key
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity
+from hbcore.model.config import AlertTarget, ClusterConfig, Problem, Severity, has_errors
 from hbcore.model.keys import TUNNEL_KEY, TUNNEL_PEM, Keyring
 
 MAX_FILE_BYTES = 64 * 1024
@@ -81,8 +81,8 @@ def load_config(
         ha,
         groups,
         yaml,
-        ha_text is None or _has_errors(ha_problems),
-        resources_text is None or _has_errors(resources_problems),
+        ha_text is None or has_errors(ha_problems),
+        resources_text is None or has_errors(resources_problems),
     )
     draft, cluster_problems = cluster.build_draft(parsed, node)
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
@@ -119,10 +119,6 @@ def _parse_draft(*contents: bytes) -> tuple[ClusterConfig, bool]:
     return draft, cluster.is_valid(draft, [*ha_problems, *group_problems, *option_problems, *problems])
 
 
-def _has_errors(problems: list[Problem] | tuple[Problem, ...]) -> bool:
-    return any(p.severity is Severity.ERROR for p in problems)
-
-
 def _load_keys(config_dir: Path, problems: list[Problem]) -> Keyring | None:
     start = len(problems)
     text = read_config_file(config_dir, "authkeys", problems, secret=True)
@@ -130,7 +126,7 @@ def _load_keys(config_dir: Path, problems: list[Problem]) -> Keyring | None:
         return None
     keys, key_problems = authkeys.parse(text)
     problems += key_problems
-    return None if _has_errors(problems[start:]) else keys
+    return None if has_errors(problems[start:]) else keys
 
 
 class TunnelCredential(Struct, frozen=True):

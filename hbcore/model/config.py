@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Literal
 
@@ -54,6 +55,11 @@ class Problem(Struct, frozen=True):
     severity: Severity
     code: str
     args: tuple[tuple[str, str], ...] = ()
+
+
+def has_errors(problems: Iterable[Problem]) -> bool:
+    """True if any of the problems is an error."""
+    return any(problem.severity is Severity.ERROR for problem in problems)
 
 
 DEFAULT_FENCE_DELAY_NS = 10 * SECOND  # longer than a power switch or a management controller needs

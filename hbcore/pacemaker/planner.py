@@ -493,7 +493,7 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
 
     This keeps arbitrary client input out of the tools' command lines.
     """
-    group = next((item for item in status.groups if item.name == action.group), None)
+    group = status.find_group(action.group)
     if action.node and action.node not in [item.name for item in status.nodes]:
         return make_message("pcmk-node-unavailable", node=action.node)
     if action.group and group is None:
@@ -774,7 +774,7 @@ async def _simulate_node_failure(*nodes: str, has_quorum: bool) -> tuple[tools.T
 async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> ActionPlan:
     """Complete the plan for fencing a node: a device powers it off, and on again if it can."""
     status = now.status
-    node = next((item for item in status.nodes if item.name == action.node), None)
+    node = status.find_node(action.node)
     if node is None or node.name == status.node:
         return replace(
             plan,
@@ -796,7 +796,7 @@ async def _plan_fence(action: Action, plan: ActionPlan, now: Observation) -> Act
 async def _plan_confirm_off(action: Action, plan: ActionPlan, now: Observation) -> ActionPlan:
     """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
     status = now.status
-    node = next((item for item in status.nodes if item.name == action.node), None)
+    node = status.find_node(action.node)
     if node is None or node.state not in ("unclean", "fencing", "offline"):
         return replace(plan, refusal=make_message("pcmk-fence-not-pending", node=action.node or ""))
     if node.contact in ("self", "two-way") or any(

@@ -66,7 +66,7 @@ class Observation(Struct, frozen=True):
         return cls(snapshot, operations, build_status(snapshot, operations, time.time()))
 
     def find_group(self, name: str | None) -> GroupStatus | None:
-        return next((group for group in self.status.groups if group.name == name), None)
+        return self.status.find_group(name)
 
     def is_unmanaged(self, group: GroupStatus) -> bool:
         """True if Pacemaker leaves a group alone, because it is unmanaged or all of its nodes are in maintenance."""

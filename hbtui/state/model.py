@@ -202,7 +202,7 @@ class AppModel(Struct):
 
     def short_name(self, node: str) -> str:
         status = self.status
-        return formatting.build_short_names([n.name for n in status.nodes]).get(node, node) if status else node
+        return status.short_names.get(node, node) if status else node
 
     def history_peers(self) -> list[str]:
         """Return up to two other nodes, online or not, whose history can fill gaps in that of the connected node."""
@@ -211,11 +211,7 @@ class AppModel(Struct):
 
     def shorten_names(self, text: str) -> str:
         """Replace the node names in a message with their short forms."""
-        return (
-            formatting.shorten_node_names(text, formatting.build_short_names([n.name for n in self.status.nodes]))
-            if self.status
-            else text
-        )
+        return formatting.shorten_node_names(text, self.status.short_names) if self.status else text
 
     # -- Incidents and split brain -------------------------------------------------------------------------------------
 
@@ -308,7 +304,7 @@ class AppModel(Struct):
     def list_destinations(self, verb: str, group_name: str | None) -> list[str]:
         """Return the nodes that a move, ban or promotion of a group can name, the most likely one first."""
         status = self.status
-        group = next((group for group in status.groups if group.name == group_name), None) if status else None
+        group = status.find_group(group_name) if status else None
         if status is None or group is None:
             return []
         ranks = {name: rank for rank, name in enumerate(group.prefer)}

@@ -51,9 +51,9 @@ class Outcome(Struct, frozen=True):
 
 def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
     """Return whether a planned effect has happened according to `status`, or None if a status cannot show that."""
-    group = next((g for g in status.groups if g.name == effect.subject), None)
+    group = status.find_group(effect.subject)
     if group is None:
-        node = next((n for n in status.nodes if n.name == effect.subject), None)
+        node = status.find_node(effect.subject)
         if node is None or effect.kind != "mode" or effect.to not in get_args(NodeState):
             return None
         return node.state == effect.to

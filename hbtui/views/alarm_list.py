@@ -41,7 +41,7 @@ def build_rows(
     status: ClusterStatus, entries: Sequence[IncidentEntry], options: Mapping[str, RecoveryOption], view: ViewContext
 ) -> list[Row]:
     """Return the conflicts between nodes, their recovery options and the other incidents. `options` is by row key."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     rows = [_build_incident_row(entry, status, view) for entry in entries if entry.is_conflict]
     others = [_build_incident_row(entry, status, view) for entry in entries if not entry.is_conflict]
     if options:
@@ -113,7 +113,7 @@ def render_detail(
     view: ViewContext,
 ) -> Lines:
     """Return the selected row in full, the advice for a split brain, and each node's view."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     views = node_views.by_node(store)
     contradictions = node_views.contradictions
     confirmed = [item for item in contradictions if item.confirmed]

@@ -117,7 +117,7 @@ def render_page(
         lines += _render_section(
             "LAST MOVE" if last.is_planned else "LAST FAILOVER", failover.render_steps(last, status, view)
         )
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     related: Lines = [
         (
             (

@@ -43,7 +43,7 @@ def get_object_name(status: ClusterStatus, key: str) -> str:
     """Return the display name of the node, group or resource with this row key."""
     kind, __, name = key.partition(":")
     if kind == "node":
-        return formatting.build_short_names([node.name for node in status.nodes]).get(name, name)
+        return status.short_names.get(name, name)
     return name.partition("/")[2] if kind == "resource" else status.display_names.get(name, name)
 
 

@@ -130,7 +130,7 @@ def build_rows(
     status: ClusterStatus, entries: Sequence[FenceEntry], tests: Mapping[str, DeviceTest | None], view: ViewContext
 ) -> list[Row]:
     """Return a row for each entry. `tests` has the user's latest test by node, or None while it is running."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     styles = {node.name: get_state_style(NODE_STYLES, node.state) for node in status.nodes}
     rows = []
     for entry in entries:
@@ -226,7 +226,7 @@ PACEMAKER_COLUMNS = (Column("NAME", 20), Column("STATE", 11), Column("AGENT", 0)
 
 def build_pacemaker_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
     """Return the fence devices, which are resources, and then the nodes."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     devices = [
         (
             f"group:{group.name}",

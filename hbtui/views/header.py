@@ -134,7 +134,7 @@ def render_top_line(
         left += [_Part(3, nodes), _Part(4, groups), _Part(2 if fresh else 6, quorum)]
         if current.role != "admin":
             right.append(_Part(2, cell(format_message(f"tui-role-{current.role}") + "  ", "calm")))
-        node = formatting.build_short_names([node.name for node in status.nodes]).get(current.name, current.name)
+        node = status.short_names.get(current.name, current.name)
         right.append(_Part(2, cell(format_message("tui-via", node=node) + " ", "muted")))
     right.append(_Part(7, cell(f" {format_time(wall_time)[:5]} ", "muted")))
     return _fit_parts(left, right, width)
@@ -193,7 +193,7 @@ def _render_quorum(status: ClusterStatus) -> Cell:
 
 def render_history_line(status: ClusterStatus, live_health: str, wall_time: float, width: int) -> Cell:
     """Return the highlighted top line that shows which past moment is displayed and, if it fits, the health now."""
-    node = formatting.build_short_names([member.name for member in status.nodes]).get(status.node, status.node)
+    node = status.short_names.get(status.node, status.node)
     ago = formatting.format_duration(wall_time - status.at)
     text = format_message(
         "tui-history-banner", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node
@@ -241,7 +241,7 @@ def render_maintenance_line(status: ClusterStatus, key: str, glyphs: Glyphs, wid
 
     `key` is the display name of the key that opens the overrides page.
     """
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     names = [short_names[node.name] for node in status.nodes if node.state == "maintenance"]
     groups = [group.display_name for group in status.groups if group.state == "maintenance"]
     names += [_("all groups")] if len(groups) == len(status.groups) > 1 else groups

@@ -107,7 +107,7 @@ def render_explanation(
 
     The alarms page has whatever does not fit. `hints` has the key and label of each action for the incident.
     """
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
 
     def wrap(label_code: str, text: str) -> list[Cell]:
         text = formatting.shorten_node_names(text, short_names)
@@ -157,6 +157,6 @@ def _limit_lines(lines: list[Cell], count: int, glyphs: Glyphs) -> list[Cell]:
 
 def render_stale(reason: str, status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
     """Return the line that replaces the incidents while the status is out of date, because their impact may be too."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     text = formatting.shorten_node_names(reason or format_message("health-stale"), short_names)
     return ((f" {glyphs.warn} {truncate(text, max(8, width - 4), glyphs)}", "warn"),)

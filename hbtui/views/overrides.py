@@ -105,7 +105,7 @@ def build_columns(width: int) -> tuple[Column, ...]:
 
 def build_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
     rows: list[Row] = []
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     now = status.at + view.lag
     for entry in list_overrides(status):
         since = parse_timestamp(entry.at, now)

@@ -92,7 +92,7 @@ def _state_cell(styles: Mapping[str, StateStyle], state: str) -> Cell:
 
 def build_node_table(status: ClusterStatus, view: ViewContext) -> tuple[tuple[Column, ...], list[Row]]:
     """Return the columns of the nodes pane, and a row for each node that matches the row filter."""
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     name_width = max([MIN_NAME_WIDTH, *(2 + cell_len(name) for name in short_names.values())])
     columns = (
         Column("NODE", min(name_width, MAX_NAME_WIDTH, view.width // 3)),

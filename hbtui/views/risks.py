@@ -14,7 +14,6 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbtui.views import formatting
 from hbtui.views.detail import Lines, labeled_line
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell, Column, Row, cell
@@ -35,7 +34,7 @@ def build_columns(risks: Sequence[Risk]) -> tuple[Column, ...]:
 
 
 def build_rows(status: ClusterStatus, risks: Sequence[Risk], glyphs: Glyphs) -> list[Row]:
-    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     rows = []
     for risk in risks:
         glyph, accent, tone = (glyphs.warn, "warn", "text") if risk.state == "open" else (glyphs.dot, "muted", "muted")

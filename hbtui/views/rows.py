@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from hbcore.api.client.public import parse_duration_ns
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LinkStatus
-from hbcore.messages.short_names import build_short_names, shorten_node_names
+from hbcore.messages.short_names import shorten_node_names
 from hbtui.data.filter import RowFilter
 from hbtui.views.glyphs import (
     Glyphs,
@@ -118,5 +118,5 @@ def is_displaced(group: GroupStatus) -> bool:
 
 def shorten_names(lines: Iterable[Cell], status: ClusterStatus) -> list[Cell]:
     """Replace the names of the cluster's nodes with their short forms."""
-    short_names = build_short_names([node.name for node in status.nodes])
+    short_names = status.short_names
     return [tuple((shorten_node_names(text, short_names), tone) for text, tone in line) for line in lines]

@@ -25,7 +25,7 @@ from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.values import format_time
 from hbcore.host.storage.config_versions import FileContents, compute_shared_digest
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import ConfigVersion, Severity
+from hbcore.model.config import ConfigVersion, has_errors
 from hbcore.model.group_change import list_stops
 from hbcore.model.undo import StateChange
 
@@ -195,7 +195,7 @@ def list_setting_changes(before: FileContents, after: FileContents) -> list[Sett
     effective = []
     for files in (before, after):
         editor = SettingsEditor(decode_file(files), decode_file(files, "hbcore.yaml"))
-        if editor.yaml and any(problem.severity is Severity.ERROR for problem in hbcore_yaml.parse(editor.yaml)[1]):
+        if editor.yaml and has_errors(hbcore_yaml.parse(editor.yaml)[1]):
             return []
         effective.append(editor.get_effective_values(parse_draft(files)))
     old, new = effective

@@ -227,7 +227,7 @@ class Rollout:
         """
         began_s = time.monotonic()
         progress_due_s = PROGRESS_DELAY_S
-        while (group := _find_group(status := local_daemon.get_status(), name)) is not None:
+        while (group := (status := local_daemon.get_status()).find_group(name)) is not None:
             events = local_daemon.query(lambda client: client.get_events(limit=RECENT_EVENTS))
             events = [event for event in events if event.node not in self.down_nodes]  # they never loaded the group
             if (failure := find_start_failure(events, name, self._earlier_events, dropped)) is not None:
@@ -273,7 +273,7 @@ class Rollout:
             owner_status = self.fetch_status(group.node)
         except NodeWentDownError:
             return False
-        own = _find_group(owner_status, group.name)
+        own = owner_status.find_group(group.name)
         return own is not None and own.state == "started" and group.name not in owner_status.reconciling
 
     def await_removed(self, name: str) -> None:
@@ -313,7 +313,7 @@ class Rollout:
 
     def _fetch_group(self, name: str) -> GroupStatus | None:
         """Return a group's current status, or None if the daemon has not loaded a configuration that contains it."""
-        return _find_group(local_daemon.get_status(), name)
+        return local_daemon.get_status().find_group(name)
 
     def require_tunnel(self, node: str) -> None:
         """Raise ControlError unless a peer accepts changes through the tunnel."""
@@ -573,10 +573,6 @@ def version_from_ref(ref: VersionRef | None) -> ConfigVersion:
 def _is_in_local_history(version: ConfigVersion) -> bool:
     """True if this node has accepted the version, which it never does with a diverged one."""
     return is_ancestor(version, VersionStore(get_config_dir()).read_committed().lineage)
-
-
-def _find_group(status: ClusterStatus, name: str) -> GroupStatus | None:
-    return next((group for group in status.groups if group.name == name), None)
 
 
 def _await_files(name: str, digest: int) -> bool:

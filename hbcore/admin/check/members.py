@@ -13,7 +13,7 @@ from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.parsers.ha_cf import list_nodes
 from hbcore.host.storage.config_versions import FileContents, StoredVersion, StoreSnapshot, VersionStore, select_shared
 from hbcore.messages import format_message
-from hbcore.model.config import Problem, Severity, SourceLocation
+from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
 
 
 def select_committed(store: VersionStore, version: StoredVersion) -> dict[str, bytes | None]:
@@ -88,6 +88,6 @@ def _parse_witnesses(files: FileContents) -> set[str] | None:
     if not (data := files.get(HBCORE_YAML)):
         return set()
     parsed, problems = hbcore_yaml.parse(data.decode("utf-8", "surrogateescape"))
-    if any(problem.severity is Severity.ERROR for problem in problems):
+    if has_errors(problems):
         return None
     return {entry.word for entry in parsed.witnesses}

@@ -16,7 +16,7 @@ from hbcore.admin.export.conversion import Conversion, Handover, add_attributes,
 from hbcore.admin.export.corosync import NodeAddresses
 from hbcore.admin.export.source import ExportSource
 from hbcore.agents.lookup import AgentPaths
-from hbcore.model.config import SECOND, Problem, Severity
+from hbcore.model.config import SECOND, Problem, has_errors
 
 COROSYNC_CONF, AUTHKEY, CIB_XML = "corosync.conf", "authkey", "cib.xml"
 SCRIPT_AGENT_FILE, SECRETS_DIR = "script-agent", "secrets"
@@ -90,7 +90,7 @@ def export_pacemaker(
     _add_properties(conversion, fencing.add_devices(conversion))
     _report_node_settings(conversion)
     problems = tuple(sorted(conversion.problems, key=lambda p: (p.location.file, p.location.line)))
-    if any(problem.severity is Severity.ERROR for problem in problems):
+    if has_errors(problems):
         return PacemakerExport(problems)
     conversion.finish_ids()
     return PacemakerExport(

@@ -47,6 +47,7 @@ from hbcore.model.config import (
     Problem,
     Resource,
     Severity,
+    has_errors,
     is_shared_secret,
 )
 from hbcore.redact import MASK, mask_secrets
@@ -433,7 +434,7 @@ class GroupFileEditor:
         If that resource is a service, warn that it starts before the group's first address.
         """
         lines, problems = haresources.parse(self.files.haresources)
-        if any(problem.severity is Severity.ERROR for problem in problems):
+        if has_errors(problems):
             return  # the review reports them
         resources = lines[group].resources
         old_ips = {item.address.ip for item in old.resources if item.address}
@@ -464,7 +465,7 @@ class GroupFileEditor:
         """
         settings.refuse_pacemaker_options({"--clone": given.clone, "--meta": given.meta})
         lines, problems = haresources.parse(self.files.haresources)
-        if any(problem.severity is Severity.ERROR for problem in problems):
+        if has_errors(problems):
             return  # the preview reports the errors
         words = haresources_edit.list_words(self.files.haresources)[group][1:]
         indexes = {word: n for n, word in enumerate(words)}

@@ -19,7 +19,7 @@ from msgspec import Struct, field
 
 from hbcore.config.load import read_config_file
 from hbcore.config.syntax.lines import shorten
-from hbcore.model.config import Problem, Severity, SourceLocation
+from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
 
 MAX_FILES = 500  # per node; this also ends a cycle of includes
 MAX_LINES = 50_000  # per node
@@ -89,7 +89,7 @@ class ImportReport:
 
     @property
     def has_errors(self) -> bool:
-        return any(problem.severity is Severity.ERROR for problem in self._problems)
+        return has_errors(self._problems)
 
     def finish(self) -> tuple[Problem, ...]:
         """Return the problems, sorted by file and line."""

@@ -349,8 +349,7 @@ def _list_pending(status: ClusterStatus, config: ClusterConfig) -> Iterator[str]
 
 
 def _join_reasons(group: GroupStatus) -> str:
-    reasons = group.all_reasons
-    return join_sentences(message.coded for message in reasons)
+    return join_sentences(message.coded for message in group.all_reasons)
 
 
 def _list_gaps(config: ClusterConfig) -> Iterator[Message]:

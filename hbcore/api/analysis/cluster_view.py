@@ -174,7 +174,7 @@ def _describe_partition(side: Collection[str], peers: Mapping[str, PeerStatus]) 
 
 
 def _find_own_entry(status: ClusterStatus) -> NodeStatus | None:
-    return next((node for node in status.nodes if node.name == status.node), None)
+    return status.find_node(status.node)
 
 
 def _merge_node(node: NodeStatus, peer: PeerStatus) -> NodeStatus:

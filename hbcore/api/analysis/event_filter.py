@@ -8,7 +8,6 @@ from typing import get_args
 
 from hbcore.api.schema.events import ClusterEvent, EventSeverity, EventsParams
 from hbcore.api.schema.status import ClusterStatus
-from hbcore.messages.short_names import build_short_names
 
 SEVERITIES: tuple[EventSeverity, ...] = get_args(EventSeverity)  # in ascending order
 
@@ -24,7 +23,7 @@ def select_related_events(
     label = name
     member_ids: set[str] = set()
     if kind == "node":
-        label = build_short_names([node.name for node in status.nodes]).get(name, name)
+        label = status.short_names.get(name, name)
     elif kind == "group":
         label = status.display_names.get(name, name)
         groups = [group for group in status.groups if group.kind and group.name == name]

@@ -65,7 +65,7 @@ class JournalFollower:
 
         A resource that is not known to be a unit is included only once its journal has an entry.
         """
-        group = next((group for group in status.groups if group.name == self._group), None)
+        group = status.find_group(self._group)
         resources = [resource for resource in group.resources if self._is_followed(resource)] if group else []
         if group is None or not resources:
             return []

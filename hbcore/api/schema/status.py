@@ -9,6 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from hbcore.api.schema.base import ApiStruct, Message, TextStruct
 from hbcore.messages.coded_text import MessageRef
+from hbcore.messages.short_names import build_short_names
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing", "unknown"]
 LinkState = Literal["up", "late", "one-way", "down"]
@@ -719,6 +720,19 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
         for alarm in (*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)):
             alarms.setdefault(alarm.identity, alarm)
         return list(alarms.values())
+
+    @property
+    def short_names(self) -> dict[str, str]:
+        """The short name of each node, by its full name."""
+        return build_short_names([node.name for node in self.nodes])
+
+    def find_node(self, name: str | None) -> NodeStatus | None:
+        """Return the node with this full name, or None."""
+        return next((node for node in self.nodes if node.name == name), None)
+
+    def find_group(self, name: str | None) -> GroupStatus | None:
+        """Return the group with this ID, or None."""
+        return next((group for group in self.groups if group.name == name), None)
 
     def list_group_checks(self, group: GroupStatus) -> list[CheckStatus]:
         """Return the entries of `checks` for a group, sorted by resource, name and node.

@@ -26,7 +26,7 @@ from hbcore.cli.command import Invocation, command, option
 from hbcore.cli.operate.status import fetch_status, parse_time_option
 from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
-from hbcore.messages.short_names import build_short_names, shorten_node_names
+from hbcore.messages.short_names import shorten_node_names
 from hbcore.messages.time_format import format_datetime, format_duration, format_time
 from hbcore.redact import redact_secrets
 
@@ -85,7 +85,7 @@ def report(invocation: Invocation, start: str, end: str | None, output: str | No
     has_attachments = status.is_pacemaker and (invocation.json or bool(output))
     attachments = _collect_attachments(invocation, since, until) if has_attachments else {}
     document = build_report(history, status, since, until)
-    names = build_short_names([node.name for node in status.nodes])
+    names = status.short_names
     if invocation.json:
         print_json(_mask_secrets(msgspec.to_builtins(document)) | ({"files": attachments} if attachments else {}))
         return EXIT_OK

@@ -19,7 +19,7 @@ from hbcore.config.parsers import accepted_risks, ha_cf, haresources, hbcore_yam
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.params import Parameter
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.model.config import RELATIONS, Resource, Severity
+from hbcore.model.config import RELATIONS, Resource, has_errors
 
 PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value, or "" to remove it
 
@@ -88,7 +88,7 @@ def apply_default_failback(files: GroupFiles, group: int) -> GroupFiles:
 
     `group` is its position in haresources. Files with errors are returned unchanged.
     """
-    if any(problem.severity is Severity.ERROR for problem in haresources.parse(files.haresources)[1]):
+    if has_errors(haresources.parse(files.haresources)[1]):
         return files
     parsed = _merge_params(files)
     line = parsed.groups[group]
@@ -282,7 +282,7 @@ def _finish_edit(
     options in `change` are applied to the group `edited`.
     """
     groups, problems = haresources.parse(text)
-    if any(problem.severity is Severity.ERROR for problem in problems):
+    if has_errors(problems):
         return GroupFiles(text, files.yaml)  # a value is invalid; `hbctl config check` reports it
     expected = haresources.parse("".join(" ".join(draft.words) + "\n" for draft in drafts))[0]
     if _to_comparable(groups) != _to_comparable(expected):

@@ -15,7 +15,7 @@ from msgspec import Struct, field
 
 from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
-from hbcore.model.config import Problem, Severity, SourceLocation
+from hbcore.model.config import Problem, Severity, SourceLocation, has_errors
 from hbcore.redact import mask_config_line
 
 MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, which are errors here
@@ -52,7 +52,7 @@ class ProblemReport(Struct):
 
     @property
     def has_errors(self) -> bool:
-        return any(p.severity is Severity.ERROR for p in self.problems)
+        return has_errors(self.problems)
 
     def finish(self) -> tuple[Problem, ...]:
         """Return the problems sorted by line, followed by an error with the number of dropped ones, if any."""
