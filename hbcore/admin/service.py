@@ -15,7 +15,7 @@ from pathlib import Path
 
 from hbcore.admin import local_daemon
 from hbcore.admin.check import members
-from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.admin.check.preflight import format_problems, get_local_node_name, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
@@ -26,6 +26,7 @@ from hbcore.host.services import has_systemd
 from hbcore.host.storage.config_versions import VersionStore, compute_wire_digest
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
+from hbcore.model.config import has_errors
 from hbcore.paths import LOCK_FILE, get_config_dir, get_runtime_dir
 
 RESTART_TIMEOUT_S = 120.0  # a stop, or a start that cannot be resumed, has to finish first

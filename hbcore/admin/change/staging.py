@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from hbcore.admin.change import ha_cf_change, shared_secrets
 from hbcore.admin.check import drbd, members, readiness
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
-from hbcore.admin.check.preflight import get_local_node_name, has_errors, run_preflight
+from hbcore.admin.check.preflight import get_local_node_name, run_preflight
 from hbcore.admin.check.secrets import EXPOSURE_CODES
 from hbcore.admin.diff import format_config_diff
 from hbcore.api.errors import ControlError
@@ -33,7 +33,7 @@ from hbcore.config.load import CONFIG_FILES, LDIRECTORD_CF, get_size_limit
 from hbcore.host.net.procfs_net import PROC, list_connected_subnets
 from hbcore.host.storage.config_versions import VersionStore, choose_new_file_mode, compute_shared_digest, select_shared
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, is_shared_secret
+from hbcore.model.config import SECRETS_DIR, ClusterConfig, Problem, Severity, has_errors, is_shared_secret
 from hbcore.model.keys import KEY_FILES, TUNNEL_FILES
 
 STAGING_PREFIX = ".hbcore-"

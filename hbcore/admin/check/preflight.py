@@ -44,6 +44,7 @@ from hbcore.model.config import (
     Resource,
     Severity,
     StaleData,
+    has_errors,
 )
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import needs_realtime
@@ -212,11 +213,6 @@ def get_local_node_name() -> str:
 def location_sort_key(problem: Problem) -> tuple[str, int]:
     """Return the key that sorts problems by file, then by line."""
     return problem.location.file, problem.location.line
-
-
-def has_errors(problems: Iterable[Problem]) -> bool:
-    """True if any problem has the severity ERROR."""
-    return any(p.severity is Severity.ERROR for p in problems)
 
 
 def format_problems(problems: Iterable[Problem], prefix: str = "") -> list[str]:

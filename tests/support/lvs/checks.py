@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.admin.check.preflight import format_problems, has_errors
+from hbcore.admin.check.preflight import format_problems
 from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.runner import CheckRunner
 from hbcore.config.lvs.ldirectord import parse
 from hbcore.lvs.desired_table import build_check
 from hbcore.messages import CATALOG, format_message
+from hbcore.model.config import has_errors
 
 
 def make_check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:

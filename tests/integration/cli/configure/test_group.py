@@ -11,12 +11,13 @@ from typing import Any
 
 import pytest
 
-from hbcore.admin.check.preflight import has_errors, run_preflight
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.groups.file_editor import read_group_definition
 from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import MAX_VERSIONS, VERSIONED_FILES, VersionStore
 from hbcore.host.storage.secret_files import write_secret
+from hbcore.model.config import has_errors
 from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
 from tests.support.forking import run_forked, run_module
 
