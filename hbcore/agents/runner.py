@@ -52,6 +52,7 @@ RESUMED_START_POLL_S = 0.2
 SCRATCH_DIR_NAME = "rsctmp"
 NO_UNIT_FILE = Path(os.devnull)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
+_INCOMPLETE_STOP_CODES = ("unit-survives", "unit-ignored-stop")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
     OperationOutcome.RUNNING: "script-running",
@@ -262,11 +263,14 @@ class ResourceRunner:
             else:
                 if operation == "start":
                     self._confirmed_services.discard(resource.service_id)
+                deadline_ns = self._now_ns() + request.timeout_ns
                 result, script_result = await self._run_agent(agent, request)
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
                     result, script_result = failure
                 elif operation == "stop" and result[0] is OperationOutcome.OK and request.is_exclusive:
                     result = await self._detect_ignored_stop(agent, request) or result
+                if operation == "stop" and result[1] in _INCOMPLETE_STOP_CODES:
+                    result = await self._complete_stop(agent, request, deadline_ns) or result
         return self._finish_operation(request, requested_ns, result, script_result)
 
     async def run_addresses(
@@ -536,6 +540,15 @@ class ResourceRunner:
         if status.outcome not in RUNNING_OUTCOMES:
             return None
         return OperationOutcome.FAILED, "unit-ignored-stop", {"unit": unit, "path": str(script.path)}
+
+    async def _complete_stop(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation, deadline_ns: int
+    ) -> OperationResult | None:
+        """End the processes that would fail a unit's stop, and so get the node fenced. Return None if any remain."""
+        unit = self._find_own_unit(agent, request)
+        if unit and await self._get_systemd().end_survivors(unit, (deadline_ns - self._now_ns()) / 1e9):
+            return OperationOutcome.OK, "unit-survivors-ended", {"unit": unit}
+        return None
 
     async def _detect_dead_service(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation

@@ -155,6 +155,22 @@ class SystemdDriver:
                 return outcome, code, args
         return None
 
+    async def end_survivors(self, unit: str, timeout_s: float) -> bool:
+        """End the processes that have outlived a service's stop. Return True if it is then stopped and has none.
+
+        They get SIGTERM, and SIGKILL after half of the timeout. A unit that forbids this is left alone.
+        """
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                if await self._read_property(unit, "KillMode", "Service") == "none":
+                    return False
+                if not await self._read_property(unit, "SendSIGKILL", "Service"):
+                    return False
+                await self._end_processes(unit, timeout_s / 2)
+                outcome, _, _ = await self._status(unit, is_exclusive=True)
+                return outcome is OperationOutcome.STOPPED
+        return False
+
     async def is_active(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit is running."""
         with contextlib.suppress(DBusError, OSError, EOFError):

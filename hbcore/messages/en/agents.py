@@ -95,6 +95,7 @@ MESSAGES: dict[str, str] = {
     "unit-hangs": "{unit}: process {pids} hangs in the kernel, so the state is unknown",
     "unit-ignored-stop": "{unit} still has processes after its stop, and {path} reports that it is running. "
     "Repair that script, or set KillMode=mixed for the unit",
+    "unit-survivors-ended": "{unit} left processes behind after its stop, so they were terminated",
     "unit-survives": "{unit} has failed, but its process {pids} is still running",
     "unit-timeout": "{unit}: {operation} timed out after {seconds} s, so the state is unknown. To raise the timeout: "
     "`hbctl resource edit {resource} --group {group} --{action}-timeout DURATION`",

@@ -85,9 +85,9 @@ def test_service_whose_script_ignores_the_stop_does_not_run_on_two_nodes(servers
     node1, node2 = servers
     add_group(node1, spec)
     node1.run("sed -i '1a test -x /usr/sbin/removed || exit 0' /etc/init.d/legacy")
-    assert node1.execute("hbctl group move main node2 --yes").returncode == 1
-    node1.run("kill -0 $(cat /run/legacy)")
-    assert not node2.path("/run/legacy").exists()
+    node1.run("hbctl group move main node2 --yes")
+    node1.run("! kill -0 $(cat /run/legacy)")
+    node2.run("kill -0 $(cat /run/legacy)")
 
 
 def test_group_moves_when_its_unit_is_uninstalled(servers: list[Container]) -> None:
@@ -102,6 +102,20 @@ def test_helper_process_does_not_block_a_nonexclusive_group(servers: list[Contai
     add_group(node1, "systemd:forks --exclusive false")
     node1.run("touch /run/bad; systemctl stop forks")
     until(lambda: has_address(node2), 40, 1)
+
+
+def test_helper_process_of_an_exclusive_group_is_killed_unless_its_unit_forbids_that(servers: list[Container]) -> None:
+    node1, node2 = servers
+    unit_file = "/etc/systemd/system/forks.service"
+    node1.run(f"sed -i 's/sleep/env --ignore-signal=TERM sleep/' {unit_file}")
+    node2.run(f"echo SendSIGKILL=no >>{unit_file}")
+    add_group(node1, "systemd:forks")
+    node1.run("touch /run/bad; pkill -KILL -xf 'sleep 999'")
+    until(lambda: node2.execute("systemctl is-active forks").returncode == 0, 90, 1)
+    node1.run("! pgrep -xf 'sleep 999'")
+    node2.run("touch /run/bad; pkill -KILL -xf 'sleep 999'")
+    until(lambda: '"blocked"' in node2.run("hbctl status --json", check=False), 90, 2)
+    node2.run("pgrep -xf 'sleep 999'")
 
 
 def test_masked_unit_does_not_run_on_two_nodes(servers: list[Container]) -> None:
