@@ -81,6 +81,8 @@ class SystemdDriver:
         self._drop_in_dir = drop_in_dir
         self._run_query = run_query
         self._interrupted: set[str] = set()  # units that may have processes left from an interrupted start
+        self._reload_lock = asyncio.Lock()
+        self._reloaded_ns = 0  # when the last successful reload began
 
     async def run(self, unit: str, operation: str, timeout_s: float, *, is_exclusive: bool = True) -> UnitResult:
         """Run "start", "stop" or "status" on a unit, with the outcomes of `ResourceRunner.run`.
@@ -118,7 +120,7 @@ class SystemdDriver:
                 path = self._drop_in_dir / f"{unit}.d" / TIMEOUT_DROP_IN_NAME
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(f"# Written by hbcored.\n[Service]\nTimeoutStartSec={math.ceil(timeout_s)}\n")
-                await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+                await self._reload()
 
     async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
         """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.
@@ -200,7 +202,7 @@ class SystemdDriver:
                 (self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME).unlink()
                 (self._drop_in_dir / f"{unit}.d" / TIMEOUT_DROP_IN_NAME).unlink()
         with contextlib.suppress(DBusError, OSError, EOFError):
-            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+            await self._reload()
 
     # -- Operations ----------------------------------------------------------------------------------------------------
 
@@ -416,11 +418,21 @@ class SystemdDriver:
         except OSError:
             return  # start it anyway, although systemd may then restart it, or stop it before hbcored
         try:
-            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+            await self._reload()
         except DBusError:  # systemd refuses when /run is nearly full; the unit starts without the drop-in
             path.unlink(missing_ok=True)  # so that the next monitor tries again
 
     # -- D-Bus ---------------------------------------------------------------------------------------------------------
+
+    async def _reload(self) -> None:
+        """Make systemd read the files written so far. Units that start together share reloads, which are slow."""
+        requested_ns = time.monotonic_ns()
+        async with self._reload_lock:
+            if self._reloaded_ns > requested_ns:
+                return
+            started_ns = time.monotonic_ns()
+            await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
+            self._reloaded_ns = started_ns
 
     async def _call(self, path: str, interface: str, member: str, signature: str, body: list[object]) -> list[Any]:
         """Call a method of systemd, and return the values in the reply. See `run_request` for the errors."""

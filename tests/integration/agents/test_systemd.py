@@ -166,6 +166,12 @@ async def test_processes_of_a_failed_unit_without_a_main_process_count_only_if_i
     assert (await units.run(UNIT, "stop", 5))[0] is outcome
 
 
+async def test_units_that_start_together_share_reloads(units: SystemdDriver, there: FakeSystemd) -> None:
+    results = await asyncio.gather(*(units.run(f"app{number}.service", "start", 20) for number in range(20)))
+    assert {outcome for outcome, _, _ in results} == {OperationOutcome.OK}
+    assert there.calls.count("Reload") == 2  # the first one began before the other drop-ins were written
+
+
 async def test_drop_in_is_installed_once_per_unit(units: SystemdDriver, there: FakeSystemd, tmp_path: Path) -> None:
     for _ in range(2):
         await units.run(UNIT, "start", 5)
