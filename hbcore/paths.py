@@ -20,6 +20,16 @@ def get_runtime_dir() -> Path:
     return Path(os.environ.get("HBCORE_RUNTIME") or DEFAULT_RUNTIME_DIR)
 
 
+def get_agent_state_dir(runtime_dir: Path) -> Path:
+    """Return HA_RSCTMP, the directory for the state files of OCF agents.
+
+    By default it is outside the private runtime directory, because agents such as tomcat use it as the service's user.
+    """
+    if runtime_dir == Path(DEFAULT_RUNTIME_DIR):
+        return Path("/run/hbcore-rsctmp")
+    return runtime_dir / "rsctmp"
+
+
 def get_state_dir() -> Path:
     """Return HBCORE_STATE, or /var/lib/hbcore."""
     return Path(os.environ.get("HBCORE_STATE") or "/var/lib/hbcore")

@@ -38,6 +38,7 @@ from hbcore.agents.search_path import UNREADABLE
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
 from hbcore.model.events import RUNNING_OUTCOMES, UNEQUIPPED_OUTCOMES, OperationFinished, OperationOutcome
+from hbcore.paths import get_agent_state_dir
 from hbcore.redact import redact_secrets
 
 if TYPE_CHECKING:
@@ -49,7 +50,6 @@ MessageFormatter = Callable[..., str]
 PID_DIR_NAME = "scripts"
 LONG_START_DIR_NAME = "starts"
 RESUMED_START_POLL_S = 0.2
-SCRATCH_DIR_NAME = "rsctmp"
 NO_UNIT_FILE = Path(os.devnull)
 _NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
 _INCOMPLETE_STOP_CODES = ("unit-survives", "unit-ignored-stop")
@@ -164,8 +164,8 @@ class ResourceRunner:
         self._output_dir = output_dir
         self.pid_dir = output_dir.with_name(PID_DIR_NAME)
         self.pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.scratch_dir = output_dir.with_name(SCRATCH_DIR_NAME)
-        self.scratch_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.scratch_dir = get_agent_state_dir(output_dir.parent)
+        self._create_scratch_dir()
         self._environment = build_environment(node, paths.config_dir, logs or {})
         self.outputs = OutputStore()
         self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
@@ -591,6 +591,11 @@ class ResourceRunner:
             return OperationOutcome.NOT_INSTALLED
         return OperationOutcome.NOT_READY
 
+    def _create_scratch_dir(self) -> None:
+        with contextlib.suppress(OSError):  # an agent that needs it reports a failure
+            self.scratch_dir.mkdir(mode=0o700)
+            self.scratch_dir.chmod(0o711)  # regardless of the umask
+
     async def _execute_script(
         self, agent: ResolvedAgent, request: effects.RunOperation, **variables: str
     ) -> ScriptResult:
@@ -600,8 +605,7 @@ class ResourceRunner:
         timeout_ns = request.timeout_ns
         key = _get_service_key(resource)
         env = {**self._environment, **variables}
-        with contextlib.suppress(OSError):  # in case it was deleted; an agent that needs it reports a failure
-            self.scratch_dir.mkdir(mode=0o700)
+        self._create_scratch_dir()  # in case it was deleted
         run = prepare_run(
             agent, resource, operation, timeout_ns, env, self.scratch_dir, self._paths, request.interval_ns
         )

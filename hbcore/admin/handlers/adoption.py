@@ -21,7 +21,7 @@ from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, an
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_similar_units, map_units
 from hbcore.agents.output import summarize_output
-from hbcore.agents.runner import SCRATCH_DIR_NAME, prepare_run
+from hbcore.agents.runner import prepare_run
 from hbcore.agents.script import ScriptResult, build_environment
 from hbcore.agents.search_path import SEARCH_PATH
 from hbcore.api.errors import ControlError, make_message
@@ -34,7 +34,7 @@ from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
 from hbcore.model.events import OperationOutcome
-from hbcore.paths import get_runtime_dir
+from hbcore.paths import get_agent_state_dir, get_runtime_dir
 from hbcore.redact import redact_secrets
 
 PROBE_TIMEOUT_NS = 10 * SECOND  # an operator is waiting for the preview
@@ -188,7 +188,7 @@ def _run_script(
     agent = replace(agent, args=resolver.resolve(agent.args, resource.secrets))
     env = build_environment(get_local_node_name(), config_dir, {})
     with contextlib.ExitStack() as cleanup:
-        scratch_dir = get_runtime_dir() / SCRATCH_DIR_NAME
+        scratch_dir = get_agent_state_dir(get_runtime_dir())
         if not scratch_dir.is_dir():  # hbcored has not run since the boot, and a preview must leave nothing behind
             scratch_dir = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         run = prepare_run(agent, resource, operation, timeout_ns, env, scratch_dir, AgentPaths(config_dir))

@@ -23,7 +23,6 @@ from hbcore.admin.install import components, files
 from hbcore.admin.migration import cib, preflight, sequence, storage
 from hbcore.admin.migration.preflight import PACEMAKER_UNITS
 from hbcore.agents.lookup import DROP_IN_DIR, DROP_IN_NAME, list_drop_ins
-from hbcore.agents.runner import SCRATCH_DIR_NAME
 from hbcore.api.analysis.health import evaluate_health, find_group_problems
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.migration import (
@@ -47,7 +46,7 @@ from hbcore.host.storage import atomic_file, migration_files
 from hbcore.model.config import ClusterConfig
 from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY
 from hbcore.pacemaker.status import Observation
-from hbcore.paths import get_config_dir, get_runtime_dir, get_state_dir
+from hbcore.paths import get_agent_state_dir, get_config_dir, get_runtime_dir, get_state_dir
 
 T = TypeVar("T")
 REASON = f"hbctl {BeginMigration.COMMAND}"  # tells the migration's maintenance from an operator's
@@ -313,10 +312,6 @@ def _forget(context: StepContext) -> None:
 # -- Pacemaker ---------------------------------------------------------------------------------------------------------
 
 
-def _get_agent_state_dir() -> Path:
-    return get_runtime_dir() / SCRATCH_DIR_NAME
-
-
 def _stop_pacemaker(node: str) -> None:
     if cib.is_in_control(cib.read_live()):  # it would stop the resources
         raise ControlError("migration-not-passive", node=node)
@@ -328,7 +323,9 @@ def _stop_pacemaker(node: str) -> None:
 def _install(context: StepContext) -> None:
     _stop_pacemaker(context.node)
     storage.install(cib.render(cib.parse(storage.read_staged_cib()), cib.PASSIVE_PROPERTIES))
-    storage.copy_agent_state(_get_agent_state_dir(), storage.AGENT_STATE_DIR, context.plan, to_pacemaker=True)
+    storage.copy_agent_state(
+        get_agent_state_dir(get_runtime_dir()), storage.AGENT_STATE_DIR, context.plan, to_pacemaker=True
+    )
 
 
 def _start(context: StepContext) -> None:
@@ -453,7 +450,7 @@ def _clean_up(context: StepContext) -> None:
     _wait(remove_marker, TIMEOUT_S)
     _remove_drop_ins(DROP_IN_NAME)
     # If hbcored ever returns, its agents must not take these state files for running resources.
-    shutil.rmtree(_get_agent_state_dir(), ignore_errors=True)
+    shutil.rmtree(get_agent_state_dir(get_runtime_dir()), ignore_errors=True)
     storage.forget()
 
 
@@ -487,7 +484,9 @@ def _uninstall(context: StepContext) -> None:
     storage.uninstall()
     _remove_drop_ins(PACEMAKER_DROP_IN)
     if sequence.has_reached(context.record, "prepare"):  # Pacemaker may have started or stopped something
-        storage.copy_agent_state(storage.AGENT_STATE_DIR, _get_agent_state_dir(), context.plan, to_pacemaker=False)
+        storage.copy_agent_state(
+            storage.AGENT_STATE_DIR, get_agent_state_dir(get_runtime_dir()), context.plan, to_pacemaker=False
+        )
 
 
 _LAST_STEPS = ("cleanup", "forget")  # they delete the record

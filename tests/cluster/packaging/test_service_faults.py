@@ -33,7 +33,9 @@ install -D /dev/stdin /usr/lib/ocf/resource.d/site/vault <<'EOF'
 . $OCF_ROOT/lib/heartbeat/ocf-shellfuncs
 [ -e /run/uninstalled ] && exit $OCF_ERR_INSTALLED
 case $1 in
-start) touch /run/vault;;
+start) # As in the tomcat agent, the service's user writes below HA_RSCTMP.
+    install -d -o nobody $HA_RSCTMP/vault && setpriv --reuid nobody --regid nogroup --clear-groups \
+        touch $HA_RSCTMP/vault/pid && touch /run/vault;;
 stop) rm -f /run/vault;;
 monitor) [ -e /run/vault ] || exit $OCF_NOT_RUNNING; ocf_is_probe || [ ! -e /run/read-only ] || exit $OCF_ERR_PERM;;
 esac
