@@ -31,7 +31,9 @@ from hbcore.model.events import OperationOutcome
 
 PROC_IP_VS = Path("/proc/net/ip_vs")
 STATUS_TIMEOUT_S = 2.0
-POLL_INTERVAL_S, HANG_TIMEOUT_S = 5.0, 10.0
+POLL_INTERVAL_S = 5.0
+HANG_TIMEOUT_S = 10.0
+STARTUP_TIMEOUT_S = 40.0  # for the first reply, which a new process gives only when it is ready
 FIRST_POLL_INTERVAL_S = 1.0
 MAX_STATUS_AGE_S = 20.0  # an older polled status is not used for health checks
 HEADER_LINES = 3  # lines of PROC_IP_VS before the first service
@@ -117,14 +119,16 @@ class DirectorSupervisor:
 
     async def _monitor(self, file: Path, path: Path) -> None:
         """Poll a load balancer's status. Kill the process if it hangs, so that it is restarted before a failover."""
+        status = None
         while True:
             await asyncio.sleep(POLL_INTERVAL_S if file in self._polled else FIRST_POLL_INTERVAL_S)
             try:
-                if status := await control_socket.poll(path, HANG_TIMEOUT_S):
+                if status := await control_socket.poll(path, HANG_TIMEOUT_S if status else STARTUP_TIMEOUT_S):
                     self._polled[file] = time.monotonic(), status
             except TimeoutError:
                 self._log("director-hangs", {"path": str(path)}, "warning")
                 self._respawners[file].kill(0)
+                status = None
 
     async def _forward_log(self, path: Path) -> None:
         async for entry in control_socket.follow_log(path):

@@ -7,6 +7,9 @@ import os
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
+
+from hbcore.daemon.drivers import lvs
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.model.config import GroupDef, Resource
 from tests.support.engine.two_nodes import NAMES, two_node_config
@@ -47,3 +50,20 @@ def test_old_director_runs_until_no_definition_has_it() -> None:
 
     with TemporaryDirectory() as name:
         asyncio.run(replace_director(Path(name)))
+
+
+@in_namespace
+def test_hang_timeout_applies_only_after_the_first_reply() -> None:
+    async def start_director(directory: Path) -> None:
+        directors = DirectorSupervisor(two_node_config(), directory, directory, os.environ, lambda *_: None)
+        task = asyncio.create_task(directors.run())
+        try:
+            directors.set_definitions([define_director(directory / "lb.cf")])
+            await async_until(lambda: all(directors.get_cached_statuses().values()))
+            assert not task.done()
+        finally:
+            await directors.stop()
+
+    with TemporaryDirectory() as name, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(lvs, "HANG_TIMEOUT_S", 0)
+        asyncio.run(start_director(Path(name)))
