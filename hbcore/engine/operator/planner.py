@@ -1117,14 +1117,24 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
         raise CommandRefusedError("witness-cannot-fence", node=state.node_name)
     if state.peers[command.node].fence_attempt.started_ns:
         raise CommandRefusedError("fence-in-progress", node=command.node)
-    power_off_step = PlanStep("mode", command.node, command.node, "", -1, "plan-power-off", (("node", command.node),))
+    effect = _describe_fence_effect(state, command.node)
+    fence_step = PlanStep("mode", command.node, command.node, "", -1, effect, (("node", command.node),))
     forecast = forecast_node_loss(state, command, now_ns)
     expected = tuple((step.subject, step.to) for step in forecast.steps if step.kind == "move")
-    steps = [power_off_step, *forecast.steps]
+    steps = [fence_step, *forecast.steps]
     if state.has_started_alone:  # no group is known to run on the peer, so the forecast has none
         steps += _forecast_lone_starts(state, now_ns)
     warnings = (*forecast.warnings, *_warn_of_missed_changes(state))
     return replace(forecast, steps=tuple(steps), warnings=warnings, level=4, expected=expected)
+
+
+def _describe_fence_effect(state: EngineState, node: str) -> str:
+    """Return the code of the message that says what the node's fence devices do to it."""
+    if state.config.has_power_fencing(node):
+        return "plan-power-off"
+    if all(device.is_storage_fence for device in state.config.fencing if device.node == node):
+        return "plan-lock-out"
+    return "plan-lock-out-or-power-off"
 
 
 def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> CommandPlan:

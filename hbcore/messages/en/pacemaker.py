@@ -131,8 +131,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-fence-not-pending": "The cluster is not waiting for {node} to be fenced.",
     "pcmk-no-device": "No fence device or complete fencing level can fence {node}. Configure one, for example with "
     "hbctl group add stonith:AGENT. If you have verified that {node} is powered off: hbctl fence confirm {node}",
-    "pcmk-power-off-warning": "{node} will be powered off immediately, without a clean shutdown. Fence device: "
-    "{devices}",
+    "pcmk-power-off-warning": "{node} will be fenced immediately, without a clean shutdown. Fence device: {devices}",
     "pcmk-not-fenced": "{node} was not fenced. Details: stonith_admin --history {node}. If you have verified that it "
     "is powered off: hbctl fence confirm {node}",
     "pcmk-command-failed": "{command} exited with code {exit}.",

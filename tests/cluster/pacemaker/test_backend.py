@@ -317,7 +317,7 @@ def test_fence_powers_off_the_node_and_its_group_starts_elsewhere(c: Cluster) ->
     node = next(node for node in ("node2", "node3") if node != website_owner(c))
     assert c.hbctl("node1", "group", "move", "website", node, "--yes", "--wait").code == 0
     plan = c.hbctl("node1", "node", "fence", node, "--dry-run").out
-    assert f"{node} will be powered off immediately" in plan and re.search("move +website", plan), plan
+    assert f"{node} will be fenced immediately" in plan and re.search("move +website", plan), plan
     assert c.hbctl("node1", "node", "fence", node, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", node)
     assert any(f"{node}: off requested by node1: success" in line for line in events(c))

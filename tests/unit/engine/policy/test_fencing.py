@@ -264,6 +264,21 @@ def test_operator_can_fence_a_live_node(nodes: int) -> None:
     assert (sim.owners(DATABASE), fence_count(sim)) == (["node2"], 1)
 
 
+@pytest.mark.parametrize(
+    ("agents", "code"),
+    [
+        (["fence_ipmilan"], "plan-power-off"),
+        (["fence_scsi"], "plan-lock-out"),
+        (["fence_ipmilan", "fence_mpath"], "plan-lock-out-or-power-off"),
+    ],
+)
+def test_fence_preview_names_the_effect_of_the_devices(agents: list[str], code: str) -> None:
+    devices = tuple(replace(THREE.fencing[0], node="node1", agent=agent) for agent in agents)
+    node = MajoritySim(replace(build_cluster(3), fencing=devices)).node(2)
+    assert node.engine is not None
+    assert node.engine.plan(node.now, Command(CommandVerb.FENCE, "node1", device=True)).steps[0].code == code
+
+
 def test_fence_command_is_refused_without_a_device() -> None:
     sim = MajoritySim(build_cluster(3))
     engine = sim.node(2).engine
