@@ -8,7 +8,7 @@ from hbcore.messages.plural import Plural
 MESSAGES: dict[str, str] = {
     # -- Peers and links -----------------------------------------------------------------------------------------------
     "peer-two-way": "{node} joined",
-    "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
+    "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and both firewalls (`hbctl "
     "system firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
     "peer-not-seen": "{node} has not been seen since startup",
@@ -502,7 +502,7 @@ MESSAGES: dict[str, str] = {
     "plan-moves-by-constraint": "to satisfy a constraint between groups",
     "plan-moves-to-preferred": "switches over to its preferred node automatically",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
-    "declared-off": "{node} is considered powered off",
+    "declared-off": "{node} counts as fenced until it rejoins",
     "no-backup-left": "no redundancy: only {node} can run groups after this",
     "service-down": "{group} is down until it is started again",
     "cleanup-confirms-stop": "this confirms that the resources that failed to stop on {nodes} have been stopped by "

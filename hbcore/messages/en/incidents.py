@@ -148,7 +148,7 @@ MESSAGES: dict[str, str] = {
     "step-start-node": "Start the cluster software on {node} when it is ready",
     "step-investigate-node": "Check the network of {node}, and the log of its previous boot",
     "step-repair-network": "Repair the network to {node}: the other side is still running",
-    "step-firewall": "Allow heartbeats in the firewall of {node}, and check its network",
+    "step-firewall": "Allow heartbeats in the firewalls of {node} and its peers",
     "step-on-node": "On {node}: {reason}",
     "step-restore-nodes": "Bring back {node}: check power and network",
     "step-restore-or-force": "Bring back {node}. Only if they are off for good, force quorum",

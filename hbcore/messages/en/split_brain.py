@@ -90,7 +90,7 @@ MESSAGES: dict[str, str] = {
     "split-wait-quorum": "{victim} starts nothing until it rejoins. Exclusive groups may still be running there.",
     "split-wait-no-quorum": "Nothing starts until quorum is restored. Exclusive groups may still be running.",
     "split-wait-no-change": "All services stay where they are.",
-    "split-firewall": "Allow heartbeats through the firewall on {node}",
+    "split-firewall": "Allow heartbeats through the firewalls of {node} and its peer",
     "split-firewall-effect": "Prints the firewall rules that {node} needs, without changing anything. If they are "
     "already in place, check the cable and the switch.",
     "split-restart": "Restart hbcored on {node}",
