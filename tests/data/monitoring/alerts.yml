@@ -86,6 +86,23 @@ tests:
               summary: Why.
               description: Alarm in cluster shop. Run hbctl status for details.
 
+  - name: two groups are in maintenance, and the owner of one is lost
+    interval: 15s
+    input_series:
+      - {series: 'hbcore_group_enabled{instance="a",cluster="shop",group="web"}', values: 1x40}
+      - {series: 'hbcore_group_enabled{instance="a",cluster="shop",group="db"}', values: 1x40}
+      - {series: 'hbcore_group_state{instance="a",cluster="shop",group="web",state="maintenance"}', values: 1x40}
+      - {series: 'hbcore_group_state{instance="a",cluster="shop",group="db",state="maintenance"}', values: 1x40}
+      - {series: 'hbcore_alarm{instance="a",cluster="shop",code="maintenance-owner-lost",subject="web"}', values: 1x40}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: HbtuiGroupDown
+        exp_alerts:
+          - exp_labels: {cluster: shop, group: web, severity: critical}
+            exp_annotations:
+              summary: Group web is not running on any node
+              description: Run hbctl status for the cause, and hbctl resource logs RESOURCE for the script output.
+
   - name: all nodes are gone
     interval: 1m
     input_series:

@@ -22,6 +22,8 @@ groups:
         expr: |
           max by (cluster, group) (hbcore_group_enabled) == 1
             unless on (cluster, group) max by (cluster, group) (hbcore_group_state{state=~"started|maintenance"}) == 1
+          or max by (cluster, group) (hbcore_group_enabled) == 1
+            and on (cluster, group) label_replace(hbcore_alarm{code="maintenance-owner-lost"}, "group", "$1", "subject", "(.*)")
         for: 1m
         labels: {severity: critical}
         annotations:
