@@ -266,11 +266,7 @@ class DaemonBackend:
         if not isinstance(command, Command):
             return {}
         peers = await self._peers.fetch_statuses(self._engine.state.live_peers(clock.now_ns()))
-        return {
-            status.node: any(alarm.subject == command.group for alarm in status.alarms)
-            or any(item.failcount for group in status.groups if group.name == command.group for item in group.resources)
-            for status in (peer.status for peer in peers)
-        }
+        return {peer.status.node: _needs_cleanup(peer.status, command.group) for peer in peers}
 
     def _make_plan(
         self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = ()
@@ -537,3 +533,13 @@ def _split_lines(text: str) -> Iterator[str]:
     for line in text.split("\n") if text else ():
         for offset in range(0, max(1, len(line)), MAX_LINE_CHARS):
             yield line[offset : offset + MAX_LINE_CHARS]
+
+
+def _needs_cleanup(status: ClusterStatus, name: str) -> bool:
+    """True if a node has a failure of the group, or a wait for its failback that failures may have lengthened."""
+    groups = [group for group in status.groups if group.name == name]
+    return (
+        any(alarm.subject == name for alarm in status.alarms)
+        or any(resource.failcount for group in groups for resource in group.resources)
+        or any(reason.code == "why-failback-waits" for group in groups for reason in group.reasons)
+    )
