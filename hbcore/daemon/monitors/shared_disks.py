@@ -20,6 +20,7 @@ from hbcore.host.procfs import read_text
 from hbcore.model.config import GroupDef, Resource
 
 POLL_INTERVAL_S = 5.0
+CONFIRM_DELAY_S = 1.0  # udev removes and recreates links when it rescans a disk
 LVM_INTERVAL_S = 30.0  # vgs reads every disk; this is also how long it may take
 DEVICE_DIRS = ("/dev/", "/etc/", "/run/")  # of devices and links to them. Another path may be on a share that hangs
 SYSFS_BLOCK = Path("/sys/class/block")
@@ -53,7 +54,10 @@ async def watch_disks(disks: Sequence[RequiredDisk]) -> AsyncIterator[list[Requi
                 volume_groups = await scan
             finally:
                 scan.cancel()
-        yield [disk for disk in disks if not _is_available(disk, volume_groups)]
+        missing = [disk for disk in disks if not _is_available(disk, volume_groups)]
+        if missing:
+            await asyncio.sleep(CONFIRM_DELAY_S)
+        yield [disk for disk in missing if not _is_available(disk, volume_groups)]
         await asyncio.sleep(LVM_INTERVAL_S if uses_lvm else POLL_INTERVAL_S)
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import time
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
@@ -9,6 +11,8 @@ from msgspec import Struct
 from hbcore.host.services import SystemdUnit, query_units
 from hbcore.host.unit_gates import UnitGate, is_gate_loaded
 from hbcore.model.config import GroupDef, Resource
+
+RETRY_DELAY_S = 1.0
 
 
 class UnitWarning(Struct, frozen=True):
@@ -24,7 +28,7 @@ def check_units(
 ) -> list[UnitWarning]:
     """Ask systemd about the units in `names`, a result of `map_units`. This blocks while systemd reloads."""
     try:
-        units = query_units(names.values())
+        units = _query_with_retry(list(names.values()))
     except OSError as error:
         return [UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})]
     warnings = {}
@@ -36,6 +40,17 @@ def check_units(
                 for warning in _check_unit(unit, gates.get(name), group.display_name, is_exclusive):
                     warnings[warning.code, warning.subject] = warning
     return list(warnings.values())
+
+
+def _query_with_retry(names: Sequence[str]) -> dict[str, SystemdUnit]:
+    """Ask again after an error, because systemd drops its connections when an upgrade re-executes it."""
+    try:
+        return query_units(names)
+    except OSError as error:
+        if error.errno == errno.ETIMEDOUT:
+            raise
+    time.sleep(RETRY_DELAY_S)
+    return query_units(names)
 
 
 def _check_unit(unit: SystemdUnit, gate: UnitGate | None, group: str, is_exclusive: bool) -> Iterator[UnitWarning]:

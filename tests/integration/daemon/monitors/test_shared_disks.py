@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,7 @@ async def test_absent_disk_is_reported_unless_another_resource_can_create_it(
     (tmp_path / "vgs").write_text("#!/bin/sh\necho '  data'\n")
     (tmp_path / "vgs").chmod(0o755)
     monkeypatch.setattr(shared_disks, "SEARCH_PATH", str(tmp_path))
+    monkeypatch.setattr(shared_disks, "CONFIRM_DELAY_S", 0)
     config = parse_draft({"ha.cf": b"bcast eth0\nnode node1 node2\n", "haresources": HARESOURCES, "hbcore.yaml": YAML})
     missing = await anext(watch_disks(list(iter_required_disks(config.groups, "node2"))))
     assert [disk.name for disk in missing] == ["/dev/absent", "logs", "/dev/dependent"]
@@ -47,3 +49,12 @@ def test_disk_is_offline_once_its_last_path_is(tmp_path: Path, state: str) -> No
         path.parent.mkdir(parents=True)
         path.write_text(f"{text}\n")
     assert is_offline(tmp_path) == is_offline(tmp_path / "slaves/sdb/sdb1") == (state == "transport-offline")
+
+
+async def test_link_that_returns_at_once_is_not_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shared_disks, "DEVICE_DIRS", (str(tmp_path),))
+    monkeypatch.setattr(shared_disks, "CONFIRM_DELAY_S", 0)
+    haresources = f"node1 Filesystem::{tmp_path}/back::/a::ext4 Filesystem::{tmp_path}/gone::/b::ext4\n"
+    config = parse_draft({"ha.cf": b"bcast eth0\nnode node1 node2\n", "haresources": haresources.encode()})
+    asyncio.get_running_loop().call_soon((tmp_path / "back").touch)
+    assert [disk.name for disk in await anext(watch_disks(config.groups, "node2"))] == [f"{tmp_path}/gone"]
