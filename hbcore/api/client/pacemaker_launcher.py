@@ -5,9 +5,12 @@ The backend process has only the privileges of the client that started it, serve
 
 from __future__ import annotations
 
+import contextlib
 import os
+import pwd
 import shutil
 import socket
+import struct
 import subprocess
 from pathlib import Path
 
@@ -19,6 +22,9 @@ from hbcore.paths import DEFAULT_RUNTIME_DIR, LOCK_FILE, PACEMAKER_LOCK_FILE, ge
 COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
 UNIX_SOCKETS = Path("/proc/self/net/unix")  # proc_net(5)
 PACEMAKER_SOCKETS = ("pacemakerd", "cib_ro")  # the libqb services that crm_mon connects to
+PACEMAKER_USER = "hacluster"
+SOCKET_NAME_BYTES = 108  # libqb may pad an abstract name to the size of sun_path
+_UCRED = struct.Struct("iII")  # PID, UID and GID; see SO_PEERCRED in unix(7)
 
 
 def launch_pacemaker_backend(path: Path) -> socket.socket | None:
@@ -59,8 +65,22 @@ def is_pacemaker_host() -> bool:
 
 
 def is_pacemaker_running() -> bool:
-    """True if one of Pacemaker's sockets exists on this host."""
-    return any(os.path.basename(name).strip("@") in PACEMAKER_SOCKETS for name in _list_unix_sockets())
+    """True if one of Pacemaker's sockets is open on this host."""
+    return any(
+        _has_trusted_listener(address)
+        for name in PACEMAKER_SOCKETS
+        for address in (f"\0{name}", f"\0{name}".ljust(SOCKET_NAME_BYTES, "\0"), f"/run/{name}")
+    )
+
+
+def _has_trusted_listener(address: str) -> bool:
+    """True if root, this user or Pacemaker's user listens on a socket. Any user can bind an abstract name."""
+    with contextlib.suppress(OSError, KeyError), socket.socket(socket.AF_UNIX) as sock:
+        sock.setblocking(False)
+        sock.connect(address)
+        _, uid, _ = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
+        return uid in (0, os.geteuid()) or uid == pwd.getpwnam(PACEMAKER_USER).pw_uid
+    return False
 
 
 def is_service_running() -> bool:

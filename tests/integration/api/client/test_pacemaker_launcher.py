@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -47,4 +48,11 @@ def test_running_hbcored_and_its_directory_take_precedence(tmp_path: Path, monke
         assert not is_pacemaker_host()
     assert is_pacemaker_host()
     monkeypatch.setenv("HBCORE_CONFIG", str(tmp_path))
+    assert not is_pacemaker_host()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_socket_of_another_user_is_ignored(service: socket.socket) -> None:
+    listen = "import os, socket; os.setuid(65534); socket.socket(fileno=0).listen()"  # this sets the credentials
+    subprocess.run([sys.executable, "-c", listen], stdin=service.fileno(), check=True)
     assert not is_pacemaker_host()
