@@ -47,7 +47,7 @@ def find_unusable_files(config: ClusterConfig, config_dir: Path, node: str) -> t
 def check_credential(config: ClusterConfig, config_dir: Path, node: str) -> tuple[Problem, ...]:
     """Warn if the tunnel credential of `node`, which is this host, is unusable or does not fit its role.
 
-    Having none is no problem: heartbeat's three files are a complete configuration.
+    Having none is only a note, because heartbeat's three files suffice for failover.
     """
     credential = load_tunnel_credential(config_dir)
     findings = ProblemReport(TUNNEL_KEY)
@@ -55,6 +55,8 @@ def check_credential(config: ClusterConfig, config_dir: Path, node: str) -> tupl
         findings.warning(0, "tunnel-key-on-witness", node=node)
     elif node not in config.witnesses and credential.bundle:
         findings.warning(0, "tunnel-key-missing", node=node)
+    elif not (credential.keys or credential.bundle or credential.problems):
+        findings.note(0, "tunnel-credential-absent")
     return (*findings.finish(), *(replace(problem, severity=Severity.WARNING) for problem in credential.problems))
 
 
