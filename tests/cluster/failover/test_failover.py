@@ -121,3 +121,17 @@ def test_node_that_boots_alone_starts_the_group_after_initdead(cluster: Cluster)
     cluster.power_on("node1")
     cluster.wait_served(by="node1", timeout=30)
     assert_one_owner(cluster.report(powered_on_at))
+
+
+@pytest.mark.slow
+def test_cleanup_on_the_standby_is_accepted_while_a_failback_waits(cluster: Cluster) -> None:
+    """Only the owner knows that the earlier failbacks have lengthened the wait."""
+    for _ in range(2):
+        fail_over_and_back(cluster)
+        wait_two_way(cluster)
+    cluster.power_off("node1")
+    cluster.wait_served(by="node2")
+    cluster.power_on("node1")
+    until(lambda: placement_reasons(cluster, "node2").get("why-failback-waits"), 30)
+    until(lambda: cluster.status("node1")["nodes"][1]["unreachable"] is None, 30)
+    assert cluster.call_api("node1", "plan", timeout=10, verb="cleanup", group=GROUP)["effects"]

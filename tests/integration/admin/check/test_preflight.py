@@ -434,3 +434,14 @@ def test_sync_daemon_swap_causes_no_permission_warning(tmp_path: Path) -> None:
     files = {**BASE, "haresources": f"{BASE['haresources'].split()[0]} 192.168.100.100 LVSSyncDaemonSwap::master\n"}
     codes = {problem.code for problem in run_preflight(write_config(tmp_path / "config", files)).problems}
     assert "script-world-writable" not in codes
+
+
+def test_missing_tunnel_key_and_watchdog_are_reported_without_an_error(tmp_path: Path) -> None:
+    codes = {"tunnel-credential-absent", "watchdog-missing"}
+    directory = write_config(tmp_path / "config", {**BASE, "ha.cf": f"{BASE['ha.cf']}watchdog /dev/wathcdog\n"})
+    problems = run_preflight(directory).problems
+    assert codes <= {problem.code for problem in problems if problem.severity is not Severity.ERROR}
+    (directory / "ha.cf").write_text(f"{BASE['ha.cf']}watchdog /dev/null\n")
+    (directory / "tunnel.key").touch(0o600)
+    (directory / "tunnel.key").write_text("5a" * 32)
+    assert codes.isdisjoint(problem.code for problem in run_preflight(directory).problems)
