@@ -136,6 +136,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         files: The digests of the configuration files.
         unknown_owners: The unknown owners of files in the groups' file systems.
         audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
+        large_set: The table and name of an nftables set that is large enough to delay heartbeats, or "".
         unchecked: What could not be inspected: "daemon", "firewall" or "systemd".
     """
 
@@ -165,4 +166,5 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
     unknown_owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
+    large_set: BoundedText = ""
     unchecked: BoundedTextList = []

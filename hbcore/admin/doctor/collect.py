@@ -40,7 +40,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, load_config, parse_draft
 from hbcore.config.mounts import iter_mounts
-from hbcore.host.firewall import inspect_nftables
+from hbcore.host.firewall import inspect_nftables, large_sets
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_mounts, list_processes, read_text
 from hbcore.host.services import (
@@ -138,7 +138,8 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     ports = {link.port for link in config.links if link.is_network}
     required_packets = list_required_packets(config, set(local_ips))
     ruleset = asyncio.run(inspect_nftables.read_ruleset())
-    if ruleset is None:
+    large_set = _find_large_set(config, node)
+    if ruleset is None or large_set is None:
         unchecked.append("firewall")
     config_facts = {
         "nodes": list(config.nodes),
@@ -147,6 +148,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         "held_groups": list(find_held_groups(config, node, set(local_ips)))[:MAX_ITEMS],
         "unknown_owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
         "occupied_ports": [] if status else list(find_occupied_ports(root, ports)),
+        "large_set": large_set or "",
         "blocked_ports": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
     }
     return NodeFacts(**{name: getattr(base_facts, name) for name in base_facts.__struct_fields__} | config_facts)
@@ -346,6 +348,16 @@ def is_netfilter_audited(root: Path, running: set[str]) -> bool:
     """
     rules = "".join(read_text(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))
     return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")
+
+
+def _find_large_set(config: ClusterConfig, node: str) -> str | None:
+    """Return an nftables set that could delay this node's guard, "" if there is none, or None if that is unknown."""
+    if not any(group.is_gated and node in group.prefer for group in config.groups):
+        return ""
+    try:
+        return large_sets.find_large_set()[:MAX_TEXT_CHARS]
+    except OSError:
+        return None
 
 
 def find_blocked_ports(

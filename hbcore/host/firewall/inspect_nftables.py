@@ -64,7 +64,8 @@ async def read_ruleset() -> list[dict[str, Any]] | None:
 
     Returns None if some cannot be read, for lack of privileges or because a program is missing.
     """
-    text = await capture_output("nft", "-j", "list", "ruleset")
+    # Without the elements of named sets. nft restarts a listing at each lease renewal, so a long one never ends.
+    text = await capture_output("nft", "--terse", "-j", "list", "ruleset")
     try:
         rules = msgspec.json.decode(text, type=dict[str, list[dict[str, Any]]]).get("nftables") if text else None
     except msgspec.DecodeError:

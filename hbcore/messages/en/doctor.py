@@ -35,6 +35,8 @@ MESSAGES: dict[str, str] = {
     "dr-two-managers": "Pacemaker is running, but hbcored is configured too; they would compete for the same resources",
     "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
     "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
+    "dr-large-set": "nftables has very large sets, such as `{name}`. Loading them pauses heartbeats, which can cause "
+    "a failover, and nft can hang while it reads them",
     "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
     "older than a few hours are lost",
     "dr-tunnel-port-blocked": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch "
@@ -93,6 +95,8 @@ MESSAGES: dict[str, str] = {
     "Pacemaker and Corosync on all nodes",
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
+    "fix-large-set": "keep the list in an ipset (`iptables -m set`) instead, or set `guard: off` in hbcore.yaml, "
+    "which opens protection gap H6 (docs/guide/operation.md)",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",
     "fix-port-blocked": "add the rules printed by: hbctl system firewall",

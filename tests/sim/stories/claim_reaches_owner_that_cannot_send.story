@@ -21,7 +21,7 @@ ends 40
    20.690  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    20.693  *      node2 is serving non-exclusive0
    20.714  node2  non-exclusive0 started
-   22.206  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   22.206  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    25.000  *      fault cleared: eth0 on node1 cannot send
    25.121  node2  node1 joined
    25.287  node1  node2 joined

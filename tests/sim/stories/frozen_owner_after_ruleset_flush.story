@@ -23,7 +23,7 @@ ends 20
    16.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
    16.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    16.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
-   16.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   16.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    16.000  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
    16.000  node2  node1 joined
    16.001  node1  node2 joined

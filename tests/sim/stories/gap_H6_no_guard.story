@@ -18,7 +18,7 @@ ends 20
    15.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
    15.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
    15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
-   15.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   15.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    15.000  *      node1 stopped serving non-exclusive0
    15.001  node1  node2 joined
    15.002  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over

@@ -23,7 +23,7 @@ ends 32
    11.269  node1  non-exclusive0 stopped (the peer still answers for the virtual IP)
    18.000  *      fault cleared: the heartbeat process on node1 stalls; the daemon keeps running
    18.000  node1  hbcored stalled for 8000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   18.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   18.000  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    18.000  node2  node1 joined
    18.000  node2  non-exclusive0: split brain: also running on node1, which must stop it
    18.000  node2  non-exclusive0: split brain resolved; now running only on node2, which announces its virtual IPs again
@@ -37,6 +37,6 @@ ends 32
    25.401  node1  node2 is unreachable (no heartbeat within deadtime)
    28.000  *      fault cleared: the heartbeat process on node2 stalls; the daemon keeps running
    28.000  node2  hbcored stalled for 2993 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set a slower `profile` (vm or wan) in hbcore.yaml
-   28.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   28.000  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    28.000  node1  node2 joined
    28.100  node2  node1 joined

@@ -21,8 +21,8 @@ ends 60
     8.202  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs
     8.202  *      node1 stopped serving non-exclusive0
     8.723  node1  non-exclusive0 stopped (lease expired)
-    8.783  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
-    8.797  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+    8.783  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+    8.797  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    16.000  *      fault cleared: only node1 cannot reach the ping node
    16.500  node1  non-exclusive0: node1 is preparing to take over
    16.700  node1  non-exclusive0: taken over by node1 because node2 was unreachable

@@ -13,8 +13,8 @@ ends 60
     0.542  *      node1 is serving non-exclusive0
     0.563  node1  non-exclusive0 started
    10.000  *      heartbeats are delayed by 320 ms
-   11.901  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
-   11.901  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   11.901  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   11.901  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    14.000  *      the heartbeat process on node1 stalls for 350 ms during a lease renewal
    14.201  *      node1 stopped serving non-exclusive0
    14.350  node1  non-exclusive0: lease expired on node1 because the heartbeat process stalled. The kernel blocked the virtual IPs; removing them
@@ -35,8 +35,8 @@ ends 60
    20.914  *      node1 is serving non-exclusive0
    20.935  node1  non-exclusive0 started
    21.000  *      fault cleared: eth0 on node2 silently drops all frames
-   23.372  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
-   23.372  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   23.372  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
+   23.372  node2  node1 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    40.000  *      fault cleared: heartbeats are delayed by 320 ms
    40.001  node1  node2 joined
    40.100  node2  node1 joined

@@ -21,7 +21,7 @@ ends 70
    10.500  node2  non-exclusive0: taken over by node2 because node1 was unreachable
    10.503  *      node2 is serving non-exclusive0
    10.524  node2  non-exclusive0 started
-   12.126  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl system firewall` prints the required rules)
+   12.126  node1  node2 sends heartbeats but does not receive them: check the network and both firewalls (`hbctl system firewall` prints the required rules)
    22.000  *      hbcored on node2 is shut down
    22.000  node2  hbcored is shutting down on node2: groups not in maintenance stop, and move where possible
    22.000  node2  non-exclusive0: stopping on node2 (hbcored shutting down)

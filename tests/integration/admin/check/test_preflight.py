@@ -438,10 +438,11 @@ def test_sync_daemon_swap_causes_no_permission_warning(tmp_path: Path) -> None:
 
 def test_missing_tunnel_key_and_watchdog_are_reported_without_an_error(tmp_path: Path) -> None:
     codes = {"tunnel-credential-absent", "watchdog-missing"}
+    node = BASE["haresources"].split()[0]
     directory = write_config(tmp_path / "config", {**BASE, "ha.cf": f"{BASE['ha.cf']}watchdog /dev/wathcdog\n"})
-    problems = run_preflight(directory).problems
+    problems = run_preflight(directory, node).problems
     assert codes <= {problem.code for problem in problems if problem.severity is not Severity.ERROR}
     (directory / "ha.cf").write_text(f"{BASE['ha.cf']}watchdog /dev/null\n")
     (directory / "tunnel.key").touch(0o600)
     (directory / "tunnel.key").write_text("5a" * 32)
-    assert codes.isdisjoint(problem.code for problem in run_preflight(directory).problems)
+    assert codes.isdisjoint(problem.code for problem in run_preflight(directory, node).problems)

@@ -19,6 +19,7 @@ from typing import Literal
 
 import pytest
 
+from hbcore.host.firewall import large_sets
 from hbcore.host.firewall.inspect_nftables import DropVerdict, SimulatedPacket, find_dropping_chain, read_ruleset
 from tests.support.links.udp import mcast, open_links, receive_datagrams, stays_silent, ucast
 from tests.support.net.netns import in_namespace, ip, namespace_pair
@@ -292,3 +293,20 @@ def test_ruleset_is_unknown_without_nft() -> None:
         ["/usr/bin/env", "PATH=/nowhere", sys.executable, "-c", program], capture_output=True, text=True, check=True
     )
     assert result.stdout.strip() == "None"
+
+
+@in_namespace
+def test_large_sets_are_counted_together_and_not_listed() -> None:
+    def define_set(name: str, count: int, flags: str = "") -> str:
+        elements = ",".join(f"10.{number >> 8}.{number & 255}.1" for number in range(count))
+        return f"table inet filter {{ set {name} {{ type ipv4_addr; {flags} elements = {{ {elements} }}; }}; }}\n"
+
+    small = define_set("small", 500) + define_set("clients", 2000, "flags dynamic;")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(large_sets, "LARGE_ELEMENT_COUNT", 2000)  # unprivileged nft cannot load many more
+        load(small)
+        assert large_sets.find_large_set() == ""
+        load(small + define_set("blocked", 800, "flags interval;"))
+        assert large_sets.find_large_set() == "filter blocked"
+    rules = asyncio.run(read_ruleset())
+    assert rules and not any("elem" in item.get("set", {}) for item in rules)
