@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import MANUAL_TAKEOVER, ClusterConfig, GroupDef
+from hbcore.model.config import ClusterConfig, GroupDef
 
 
 def find_errors(old: ClusterConfig, new: ClusterConfig) -> Iterator[ConfigFinding]:
-    """Yield an error for each unprotected disk that did not fail over automatically in a pair before the change."""
-    automatic = [group for group in old.groups if group.takeover_delay_ns != MANUAL_TAKEOVER and not old.uses_majority]
-    known = {disk for group in automatic for disk in _iter_shared_disks(group)}
+    """Yield an error for each unprotected disk that is new, or was better protected before the change."""
+    known = {disk for group in old.groups if old.presumes_stop(group) for disk in _iter_shared_disks(group)}
+    loses_fencing = any(node in old.fenceable_nodes for node in new.nodes_without_fencing)
     for group in new.groups:
         for disk in list_unprotected(new, group):
-            if disk not in known:
+            if loses_fencing or disk not in known:
                 nodes = ", ".join(new.nodes_without_fencing)
                 text = coded("disk-unfenced", disk=disk, group=group.display_name, nodes=nodes)
                 yield ConfigFinding(severity="error", code="disk-unfenced", text=text, location="haresources")

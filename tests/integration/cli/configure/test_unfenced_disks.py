@@ -60,6 +60,14 @@ def test_removal_of_the_witness_needs_a_choice(tmp_path: Path, choice: str) -> N
     assert list_errors(cluster, "node remove node3 --local --yes") == []
 
 
+def test_removal_of_a_nodes_last_fence_device_needs_a_choice(tmp_path: Path) -> None:
+    pair = write_pair(tmp_path, DISK)
+    (pair / "hbcore.yaml").write_text(f"schema: 1\n{ONE_DEVICE}")
+    assert list_errors(pair, "fence remove node1 --yes") == REFUSED
+    (pair / "hbcore.yaml").write_text(f"schema: 1\n{ONE_DEVICE}groups: {{{GROUP}: {{failover: manual}}}}\n")
+    assert list_errors(pair, "fence remove node1 --yes") == []
+
+
 def test_disk_from_heartbeats_files_can_be_edited_but_not_replaced(tmp_path: Path) -> None:
     pair = write_pair(tmp_path, DISK)
     assert list_errors(pair, f"group edit {GROUP} --set Filesystem {DISK}::noatime") == []
