@@ -149,7 +149,6 @@ def test_takeover_of_an_unguarded_address_waits_for_its_lifetime_to_expire() -> 
     assert sim.votes()[1:] == ["node2"] * 2
 
 
-@pytest.mark.timeout(20)
 def test_pulse_sleeps_while_its_daemon_hangs_and_its_peers_are_lost() -> None:
     """A deadline in the past would make pulse spin and use a whole CPU."""
     sim = MajoritySim(build_cluster(3))
@@ -157,12 +156,14 @@ def test_pulse_sleeps_while_its_daemon_hangs_and_its_peers_are_lost() -> None:
     node.hang_daemon()
     assert node.pulse is not None
     core = node.pulse.core
-    while core.daemon.is_presumed_alive(node.now):
-        sim.run(0.05)
-    sim.node(1).power_off()
-    sim.node(2).power_off()
-    sim.run(1)
-    assert core.next_deadline(node.now) > node.now
+    while core.daemon.was_alive:
+        sim.world.advance(sim.world.now + SECOND)
+    # No further heartbeat is delivered, because the peers' reaction would end the steady state too.
+    later_ns = node.now
+    for _ in range(20):
+        later_ns = core.next_deadline(later_ns)
+        core.on_timer(later_ns)
+        assert core.next_deadline(later_ns) > later_ns
 
 
 def test_standby_moves_the_group_and_the_node_still_votes() -> None:
