@@ -273,11 +273,13 @@ class StandbyClaims:
         self._claims = {disk: claim for disk, claim in self._claims.items() if claim.is_active}
 
     def find_start_error(self, run: RunOperation) -> str:
-        """Return a message if a start would reuse a mount that has missed another node's writes, or else "".
+        """Return a message if a start could mount a clone of the disk, or would reuse a stale mount; or else "".
 
-        All mounts of a device share one cache, so the new one would corrupt the file system.
+        All mounts of a device share one cache, so one that has missed another node's writes would corrupt the new one.
         """
         disk = StandbyDisk(run.group, get_protected_device(run.resource))
+        if run.operation == "start" and block_devices.is_ambiguous(to_device_path(disk.device)):
+            return coded("disk-ambiguous", device=disk.device)
         if run.operation != "start" or disk not in self._stale:
             return ""
         device = _resolve_device(disk.device)

@@ -17,6 +17,7 @@ from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
 from hbcore.config.mounts import to_device_path
 from hbcore.host.process.run import run_process
 from hbcore.host.procfs import read_text
+from hbcore.host.storage.block_devices import is_ambiguous
 from hbcore.model.config import GroupDef, Resource
 
 POLL_INTERVAL_S = 5.0
@@ -107,6 +108,8 @@ async def _list_complete_volume_groups() -> list[str]:
 def _is_available(disk: RequiredDisk, volume_groups: Sequence[str]) -> bool:
     if disk.is_volume_group:
         return disk.name in volume_groups
+    if is_ambiguous(to_device_path(disk.name)):
+        return False
     path = os.path.realpath(to_device_path(disk.name))
     return os.path.exists(path) and not is_offline(SYSFS_BLOCK / os.path.basename(path))
 

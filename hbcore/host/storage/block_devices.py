@@ -2,7 +2,7 @@
 
 The kernel gives a block device one exclusive holder: a file system that is mounted in any namespace, a stacked device,
 or a process that has opened it with O_EXCL (open(2)). Opening or closing a failed disk can hang, so only a child
-process does that. Everything else here reads /dev, /proc and /sys.
+process does that. Everything else here reads /dev, /proc, /sys and udev's database.
 """
 
 from __future__ import annotations
@@ -20,12 +20,13 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore import python_argv
-from hbcore.host.procfs import ROOT, list_directory, list_mounts, list_processes
+from hbcore.host.procfs import ROOT, list_directory, list_mounts, list_processes, read_text
 
 _PLAIN_DISK = re.compile(r"(sd|vd|xvd|ubd)[a-z]+|nvme\d+n\d+|loop\d+")
 _MULTIPATH_PREFIXES = ("sd", "nvme")  # multipath.conf(5): the other plain disks are blacklisted by default
 _MULTIPATH_DAEMONS = ("sbin/multipathd", "usr/sbin/multipathd")
 _SYSFS_MOUNT_PATTERNS = ("ext4/{}", "xfs/{}", "btrfs/*/devices/{}")  # in /sys/fs
+_CONTENT_LINK = re.compile(r"/dev/(disk/by-(?:part)?(?:uuid|label)/.+)")  # a copy of a disk gets these links too
 _EXIT_POLL_INTERVAL_S = 0.005
 
 
@@ -127,6 +128,33 @@ def find_block_device(path: str) -> BlockDevice | None:
     if not stat.S_ISBLK(status.st_mode):
         return None
     return BlockDevice(os.path.realpath(path), status.st_rdev, status.st_ino)
+
+
+def is_ambiguous(path: str, root: Path = ROOT) -> bool:
+    """True if `path` is the link for a UUID or label that several disks have, as a disk and its clone do.
+
+    udev then points the link to any of those with the highest `link_priority` (udev(7)). The paths to one disk, and the
+    members of a stacked device or of a Btrfs file system, count as one disk.
+    """
+    link = _CONTENT_LINK.fullmatch(path)
+    if link is None:
+        return False
+    disks: dict[tuple[int, str], set[str]] = {}  # by priority and Btrfs member
+    for entry in (root / "run/udev/data").glob("b*"):
+        lines = read_text(entry).splitlines()
+        sysfs_dir = root / "sys/dev/block" / entry.name.removeprefix("b")
+        if f"S:{link[1]}" not in lines or not sysfs_dir.exists() or any(list_directory(sysfs_dir / "holders")):
+            continue
+        priority = int(_find_value(lines, "L:") or 0)
+        disk = _find_value(lines, "E:ID_SERIAL=") or entry.name
+        partition = _find_value(lines, "E:ID_PART_ENTRY_NUMBER=")
+        disks.setdefault((priority, _find_value(lines, "E:ID_FS_UUID_SUB=")), set()).add(f"{disk} {partition}")
+    highest = max((priority for priority, _ in disks), default=0)
+    return any(len(copies) > 1 for (priority, _), copies in disks.items() if priority == highest)
+
+
+def _find_value(lines: list[str], prefix: str) -> str:
+    return next((line.removeprefix(prefix) for line in lines if line.startswith(prefix)), "")
 
 
 def is_claimable(sysfs_dir: Path, root: Path = ROOT) -> bool:

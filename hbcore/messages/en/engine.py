@@ -620,10 +620,12 @@ MESSAGES: dict[str, str] = {
     "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
-    "alarm-disk-missing": "{device} is missing or unreachable on {node}, so {group} cannot start there",
+    "alarm-disk-missing": "{device} is missing, unreachable or not unique on {node}, so {group} cannot start there",
     "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}",
     "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
+    "disk-ambiguous": "{device} matches several disks. Detach the clone, or name the disk by its path in "
+    "/dev/disk/by-id",
     "disk-stale-mount": "{device} was mounted here while another node used it: {holder}. Unmount it, and check the "
     "file system",
     "disk-holder-mount": "it is mounted on {directory}",
