@@ -14,7 +14,14 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.config.mounts import FSTAB, is_writable_local_mount, iter_boot_mounts, to_device_path
+from hbcore.config.mounts import (
+    CLUSTER_FILE_SYSTEMS,
+    FSTAB,
+    find_mount_point,
+    is_writable_local_mount,
+    iter_boot_mounts,
+    to_device_path,
+)
 from hbcore.daemon.monitors.shared_disks import DEVICE_DIRS, is_offline, iter_required_disks
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.groups.group import Group
@@ -56,6 +63,13 @@ def get_protected_device(resource: Resource) -> str:
     """Return the device, as configured, of a file system that only one node may mount; "" for other resources."""
     device, _, fstype = resource.filesystem or ("", "", "")
     return device if fstype != "zfs" and is_writable_local_mount(resource) else ""
+
+
+def _needs_release(run: RunOperation) -> bool:
+    """True for the operation of a protected file system, or of a mount unit in an exclusive group."""
+    if run.resource.filesystem is None:
+        return run.is_exclusive and bool(find_mount_point(run.resource))
+    return bool(get_protected_device(run.resource))
 
 
 def _resolve_device(name: str) -> BlockDevice | None:
@@ -104,7 +118,7 @@ class ReleaseCheck:
 
     def prepare(self, run: RunOperation) -> None:
         """Note what is mounted. Call this before an operation."""
-        if not get_protected_device(run.resource):
+        if not _needs_release(run):
             return
         if run.operation == "start":
             self._forget(run.resource)
@@ -119,7 +133,7 @@ class ReleaseCheck:
         resource = run.resource
         if run.operation == "status" and result.outcome in NOT_RUNNING_OUTCOMES:
             return await self._verify_manual_stop(run, result)
-        if not get_protected_device(resource) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
+        if not _needs_release(run) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
             return result
         if run.operation != "stop":
             if resource.instance_name not in self._mounted:
@@ -173,7 +187,12 @@ class ReleaseCheck:
             await asyncio.sleep(RELEASE_RETRY_S)
 
     def _is_mounted_on_purpose(self, device: BlockDevice, resource: Resource) -> bool:
-        """True if another resource, which is then checked instead, or fstab has mounted the device somewhere else."""
+        """True if another resource, which is then checked instead, or fstab has mounted the device somewhere else.
+
+        A mount unit may be a bind mount, so any mount in this namespace counts for it.
+        """
+        if resource.filesystem is None:
+            return bool(block_devices.find_mount_directory(device, "self"))
         for group in self._state.groups.values():
             for entry in group.lifecycle.resources:
                 name, _, _ = entry.resource.filesystem or ("", "", "")
@@ -206,9 +225,9 @@ class ReleaseCheck:
 
 
 def _find_mount_source(resource: Resource) -> str:
-    """Return what is mounted on the resource's directory, or ""."""
-    _, directory, _ = resource.filesystem or ("", "", "")
-    return {mount.directory: mount.source for mount in list_mounts()}.get(os.path.normpath(directory), "")
+    """Return what is mounted on the resource's directory; "" if nothing is, or a cluster file system."""
+    sources = {mount.directory: mount.source for mount in list_mounts() if mount.fstype not in CLUSTER_FILE_SYSTEMS}
+    return sources.get(find_mount_point(resource), "")
 
 
 async def _test_claim(device: BlockDevice, timeout_s: float) -> ClaimResult:

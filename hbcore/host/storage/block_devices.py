@@ -174,18 +174,18 @@ def is_mounted(device: BlockDevice) -> bool:
     """True if the device is mounted in this namespace or, with ext2 to ext4, XFS and Btrfs, in any."""
     name = device.sysfs_dir.name
     is_listed = any(any(Path("/sys/fs").glob(pattern.format(name))) for pattern in _SYSFS_MOUNT_PATTERNS)
-    return is_listed or bool(_find_mount_point(device, "self"))
+    return is_listed or bool(find_mount_directory(device, "self"))
 
 
 def find_holder(device: BlockDevice) -> Holder | None:
     """Return a mount of the device in any namespace, or else a process that has it open. This reads all of /proc."""
-    if directory := _find_mount_point(device, "self"):
+    if directory := find_mount_directory(device, "self"):
         return Holder(directory)
     processes = list(list_processes())
     namespaces = set()
     for pid, command in processes:
         namespace = _read_link(Path(f"/proc/{pid}/ns/mnt"))
-        if namespace not in namespaces and (directory := _find_mount_point(device, str(pid))):
+        if namespace not in namespaces and (directory := find_mount_directory(device, str(pid))):
             return Holder(directory, pid, command)
         namespaces.add(namespace)
     for pid, command in processes:
@@ -194,7 +194,8 @@ def find_holder(device: BlockDevice) -> Holder | None:
     return None
 
 
-def _find_mount_point(device: BlockDevice, pid: str) -> str:
+def find_mount_directory(device: BlockDevice, pid: str) -> str:
+    """Return a mount point of the device in the mount namespace of a process, or ""."""
     for mount in list_mounts(pid=pid):
         is_btrfs_source = mount.fstype == "btrfs" and find_block_device(mount.source) == device  # its number is virtual
         if is_btrfs_source or mount.device_number == f"{os.major(device.number)}:{os.minor(device.number)}":

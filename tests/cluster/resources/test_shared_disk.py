@@ -5,6 +5,7 @@ The nodes run Debian's Filesystem agent, each on its own loop device. The kernel
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 from collections.abc import Iterator
@@ -13,10 +14,15 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.daemon.drivers.disks import ReleaseCheck
+from hbcore.model.config import Resource
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import alarms, until, wait_event, write_file
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
+from tests.support.engine.two_nodes import boot_both
 
 pytestmark = [
     pytest.mark.system,
@@ -250,3 +256,26 @@ def test_claim_outlasts_the_loss_of_an_unfenced_owner_but_not_the_takeover(tmp_p
         assert c.hbctl("node2", "group", "stop", "db", "--yes").code == 0
         c.watch(1)  # the time that a new claim would need
         assert c.run("node2", "e2fsck", "-fp", DISK).code == 0
+
+
+@pytest.mark.slow
+def test_stop_of_a_mount_unit_must_release_the_disk_unless_it_is_a_bind_mount(tmp_path: Path) -> None:
+    engine = boot_both().nodes[0].engine
+    assert engine is not None
+    check = ReleaseCheck(engine.state, tmp_path / "mounted")
+
+    def stop(directory: Path) -> OperationOutcome:
+        unit = str(directory).strip("/").replace("-", r"\x2d").replace("/", "-") + ".mount"
+        operation = RunOperation(1, "web", Resource(unit, "systemd", unit), "stop", 0, is_exclusive=True)
+        check.prepare(operation)
+        if directory.is_mount():
+            run("umount", "--lazy", str(directory))
+        return asyncio.run(check.verify(operation, OperationFinished(1, OperationOutcome.OK))).outcome
+
+    image, data, export = (tmp_path / name for name in ("image", "data", "export"))
+    run("mkfs.ext4", "-q", str(image), "8M")
+    run("mount", "--mkdir", "-o", "loop", str(image), str(data))
+    with (data / "file").open("w"):
+        run("mount", "--mkdir", "--bind", str(data), str(export))
+        assert [stop(export), stop(data)] == [OperationOutcome.OK, OperationOutcome.FAILED]
+    assert stop(data) is OperationOutcome.OK
