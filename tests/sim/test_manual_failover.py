@@ -109,6 +109,21 @@ def test_preview_of_a_takeover_announces_its_fencing(topology: str, group: str) 
     assert announced == sim.checker.counts["fenced"] == int(group == DATABASE)
 
 
+@pytest.mark.parametrize("failback", [False, True])
+@pytest.mark.parametrize("nodes", [2, pytest.param(3, marks=pytest.mark.slow)])
+def test_preview_of_online_announces_the_fencing_of_a_lost_owner(nodes: int, failback: bool) -> None:
+    config = with_fence_devices(with_ping_node(build_cluster(nodes, witnesses=nodes - 2, exclusive_groups=1)))
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=failback),)))
+    survivor = sim.node(1)
+    assert survivor.run_command("standby", "node1") == ""
+    sim.run(1)
+    sim.node(2).power_off()
+    sim.run(1)
+    assert survivor.engine is not None
+    plan = survivor.engine.plan(survivor.now, Command(CommandVerb.ONLINE, "node1"))
+    assert [step.node for step in plan.steps if step.code == "plan-fence-first"] == ["node2"]
+
+
 def reboot_with_agent(topology: str, agent: AgentBehavior, *, is_blackout: bool = True) -> MajoritySim:
     """Return a cluster whose owner, node2, is back from a power loss with that agent for its database."""
     sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)

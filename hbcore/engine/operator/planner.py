@@ -294,9 +294,12 @@ def _build_failback_step(
 ) -> PlanStep | None:
     """Return the failback that the placement `targets` implies, or the reason why there is none.
 
-    The result is None if the group does not fail back automatically, or goes to another node.
+    The result is None if the group does not fail back automatically, goes to another node, or needs a takeover.
     """
     location = locate_group(state, group, now_ns)
+    is_lost = location in state.peers and state.peers[location].state(now_ns) is PeerState.LOST
+    if is_lost and group.exclusive and location in state.config.fenceable_nodes:
+        return None
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
     if group.definition.runs_with or targets[group.name] not in (location, preferred_node):
@@ -337,9 +340,17 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
         state, plan, [name for name in targets if before[name] and not targets[name]], now_ns
     )
     expected = [(step.subject, step.to or step.node) for step in added] + [(step.subject, "") for step in stops]
+    steps = (*stops, *plan.steps, *added)
+    fences = [
+        fence
+        for step in steps
+        if step.kind == "move"
+        for fence in _forecast_fencing(state, state.groups[step.subject], step.node, now_ns)
+        if fence not in steps
+    ]
     return replace(
         plan,
-        steps=(*stops, *plan.steps, *added),
+        steps=(*dict.fromkeys(fences), *steps),
         warnings=tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, added)))),
         expected=(*plan.expected, *expected),
     )
@@ -782,14 +793,14 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
     if reason := eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS):
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     overrides = (start, ("reserved", group.name, node, 0))
-    steps = (*_forecast_fencing(state, group, now_ns), PlanStep("start", group.name, node))
+    owner = find_awaited_owner(state, group, now_ns)
+    steps = (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))
     return CommandPlan(command, steps, overrides=overrides, expected=((group.name, node),))
 
 
-def _forecast_fencing(state: EngineState, group: Group, now_ns: int) -> Iterator[PlanStep]:
-    """Yield the fencing of the group's lost owner, which has waited for the approval of the takeover."""
-    owner = find_awaited_owner(state, group, now_ns)
-    if owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
+def _forecast_fencing(state: EngineState, group: Group, owner: str, now_ns: int) -> Iterator[PlanStep]:
+    """Yield the fencing of the group's owner if that is lost. It is not fenced until a node may take the group over."""
+    if owner == state.node_name or owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
         return
     peer = state.peers[owner]
     if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
