@@ -124,6 +124,20 @@ def test_preview_of_online_announces_the_fencing_of_a_lost_owner(nodes: int, fai
     assert [step.node for step in plan.steps if step.code == "plan-fence-first"] == ["node2"]
 
 
+@pytest.mark.parametrize("number", [1, 2])
+def test_start_during_a_stop_uses_the_node_of_its_preview(number: int) -> None:
+    sim = start_on_node2("pair", DATABASE, 0)
+    sim.node(2).agents[DATABASE, "mysqld"] = AgentBehavior(stop_ns=SECOND)
+    node = sim.node(number)
+    assert node.run_command("group-stop", "", DATABASE) == ""
+    sim.run(0.5)
+    assert node.engine is not None
+    plan = node.engine.plan(node.now, Command(CommandVerb.START, "", DATABASE))
+    assert node.run_command("group-start", "", DATABASE) == ""
+    sim.run(1.5)
+    assert sim.owners(DATABASE) == [step.node for step in plan.steps]
+
+
 def reboot_with_agent(topology: str, agent: AgentBehavior, *, is_blackout: bool = True) -> MajoritySim:
     """Return a cluster whose owner, node2, is back from a power loss with that agent for its database."""
     sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)

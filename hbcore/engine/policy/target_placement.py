@@ -248,11 +248,13 @@ def _find_remaining_holder(state: EngineState, group: Group, now_ns: int, assume
     holder = locate_group(state, group, now_ns)
     if not holder or holder in assumed.lost:
         return ""
+    # A node of a pair keeps a group that it stops for an operator.
+    is_kept = not state.uses_majority and group.name in assumed.started and is_just_started(state, group, now_ns)
     if holder == state.node_name:
-        return "" if group.phase is GroupPhase.STOPPING else holder
+        return "" if group.phase is GroupPhase.STOPPING and not is_kept else holder
     peer = state.peers[holder]
     report = peer.group_report(group.wire_id)
-    is_stopping = report is not None and report.state is GroupRunState.STOPPING
+    is_stopping = report is not None and report.state is GroupRunState.STOPPING and not is_kept
     is_gone = peer.state(now_ns) is PeerState.LOST or peer.report.mode is NodeMode.LEAVING
     return "" if is_stopping or is_gone else holder
 
