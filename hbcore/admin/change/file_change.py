@@ -149,7 +149,12 @@ def _list_outcomes(draft: Changeset) -> Iterator[ConfigFinding]:
     """Yield what a power loss would do to each group that the change affects."""
     if draft.has_errors or (config := parse_valid(draft.after)) is None:
         return
-    for outcome in list_outcomes(config, parse_valid(draft.before)):
+    running = draft.rollout.status.groups if draft.rollout else []
+    locations = {group.name: group.node or "" for group in running}
+    for effect in draft.effects:
+        if effect.kind in ("move", "start") and not effect.group:
+            locations[effect.subject] = effect.to or effect.node or ""
+    for outcome in list_outcomes(config, parse_valid(draft.before), locations=locations):
         yield msgspec.structs.replace(problem_to_api(outcome), values=[])  # it concerns no single field of a form
 
 

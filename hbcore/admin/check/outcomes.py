@@ -5,7 +5,7 @@ This is not a preflight check, because pulse runs those and must not load the en
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from hbcore.admin.check import drbd
 from hbcore.config.syntax.values import format_time
@@ -35,7 +35,11 @@ OUTCOMES: dict[str, tuple[Severity, str]] = {
 
 
 def list_outcomes(
-    config: ClusterConfig, previous: ClusterConfig | None = None, *, check_host: bool = True
+    config: ClusterConfig,
+    previous: ClusterConfig | None = None,
+    *,
+    check_host: bool = True,
+    locations: Mapping[str, str] | None = None,
 ) -> list[Problem]:
     """Return one outcome for each group, and then the remedy if the deadtime makes them slow.
 
@@ -43,12 +47,13 @@ def list_outcomes(
         config: A valid configuration.
         previous: The valid one that it replaces. A group is left out if neither it nor its outcome changes.
         check_host: Read this host's DRBD configuration. Otherwise it is assumed to rule out stale data.
+        locations: See `forecast_from_config`.
     """
     unprotected = drbd.list_unprotected_groups(config) if check_host else []
-    steps = forecast_from_config(config, unprotected)
+    steps = forecast_from_config(config, unprotected, locations)
     groups = [group for group in config.groups if group.name in steps]
     if previous is not None:
-        old_steps = forecast_from_config(previous, unprotected)
+        old_steps = forecast_from_config(previous, unprotected, locations)
         unchanged = {group.digest() for group in previous.groups if old_steps.get(group.name) == steps.get(group.name)}
         groups = [group for group in groups if group.digest() not in unchanged]
     outcomes = [_describe(config, group, steps[group.name]) for group in groups]

@@ -58,12 +58,15 @@ def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> Com
     return CommandPlan(command, tuple(steps), warnings, level=0)
 
 
-def forecast_from_config(config: ClusterConfig, unprotected: Container[str] = ()) -> dict[str, PlanStep]:
-    """Forecast, for each group, the failure of the node on which a healthy cluster starts it.
+def forecast_from_config(
+    config: ClusterConfig, unprotected: Container[str] = (), locations: Mapping[str, str] | None = None
+) -> dict[str, PlanStep]:
+    """Forecast, for each group, the failure of the node on which it runs, or on which a healthy cluster starts it.
 
     Args:
         config: A valid configuration.
         unprotected: The groups whose DRBD configuration does not rule out stale data.
+        locations: The node of each group that is known to run, by name.
 
     Returns:
         A step for each group that runs, by name.
@@ -71,7 +74,11 @@ def forecast_from_config(config: ClusterConfig, unprotected: Container[str] = ()
     groups = {group.name: group for group in config.groups}
     index = ConstraintIndex.from_groups(config.groups)
     lease = compute_lease_timing(config.timing)
-    sources = assign_nodes(config.groups, {name: NodeOptions("", group.prefer) for name, group in groups.items()})
+    options = {name: NodeOptions("", group.prefer) for name, group in groups.items()}
+    for name, node in (locations or {}).items():
+        if name in groups and node in groups[name].prefer:
+            options[name] = NodeOptions(node, (node,))
+    sources = assign_nodes(config.groups, options)
 
     def forecast(group: GroupDef, source: str, target: str) -> PlanStep:
         if not target or group.follows_leader:

@@ -54,3 +54,9 @@ def test_sample_timers_give_the_whole_wait_and_its_remedy() -> None:
 def test_change_lists_only_the_groups_that_it_affects() -> None:
     for previous in (parse(WEB), parse(WEB + DB, yaml=FENCING)):
         assert [dict(outcome.args)["group"] for outcome in list_outcomes(parse(WEB + DB), previous)] == ["db"]
+
+
+def test_outcome_concerns_the_node_that_runs_the_group() -> None:
+    config = parse(WEB + DB, yaml="groups: {10.0.0.100: {runs_with: [db]}}")
+    outcomes = list_outcomes(config, locations={"db": "node2", "deleted": "node1"})
+    assert [dict(outcome.args)["node"] for outcome in outcomes] == ["node2", "node2"]
