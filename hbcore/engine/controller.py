@@ -47,6 +47,7 @@ from hbcore.engine.policy import (
 )
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement, is_faulty_dependent, must_leave_for_agent
+from hbcore.engine.policy.target_placement import is_start_unacknowledged
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND, AllFail
@@ -191,6 +192,11 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
             return Blocker.ACTIVE_ELSEWHERE
         if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
             return Blocker.UNPROBED
+        servers = live_peers.intersection(group.definition.prefer)
+        if group.phase is GroupPhase.IDLE and any(
+            is_start_unacknowledged(state, group, node, now_ns) for node in servers
+        ):
+            return Blocker.UNPROBED  # see `on_stop_lifted`
     if group.phase in UNSTARTED_PHASES and not group.is_applied:
         return Blocker.CHANGE_PENDING
     return ""
@@ -648,6 +654,15 @@ def _has_fault(group: Group, *, counts_checks: bool = True) -> bool | None:
 
 
 # -- Events ------------------------------------------------------------------------------------------------------------
+
+
+def on_stop_lifted(state: EngineState, group: Group, now_ns: int) -> None:
+    """Probe an exclusive group that an operator has started, who may have run it here by hand since the last probe.
+
+    The heartbeat that acknowledges the command therefore reports an unknown state, for which the start waits.
+    """
+    if group.exclusive and group.phase is GroupPhase.IDLE and not group.is_owner and not state.is_witness:
+        group.lifecycle.probe_for_stray_copies(now_ns)
 
 
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:

@@ -332,9 +332,13 @@ class Engine:
         if now_ns - self._deadline_ns > self.state.lease.deadtime_ns // 2:
             event_handlers.extend_timeouts(self.state, self._deadline_ns, now_ns)
         affected: set[str] = set()
+        stopped = [group for name, group in self.state.groups.items() if not self.state.is_wanted(name)]
         for event in events:
             affected |= self._affected_groups(event)
             self._apply_event(now_ns, event, effects)
+        for group in stopped:
+            if self.state.is_wanted(group.name):
+                controller.on_stop_lifted(self.state, group, now_ns)
         event_handlers.compare_with_peers(self.state)
         if reconcile.drop_removed_groups(self.state, now_ns):
             self._reset_caches()

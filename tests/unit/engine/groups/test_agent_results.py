@@ -771,6 +771,17 @@ def test_stray_copy_that_a_broken_agent_keeps_from_stopping_ends_in_fencing(conf
     assert (c.fenced, c.hosts) == (1, ["node1"])
 
 
+@pytest.mark.parametrize("commanded", [0, 1])
+def test_group_start_waits_for_the_stop_of_a_new_stray_copy(config: ClusterConfig, commanded: int) -> None:
+    c = boot_cluster(config)
+    c.run(3, "group-stop")
+    c.second.agents[DB] = AgentBehavior(status_ns=3 * SECOND)
+    c.second.kernel.services |= {DISK, DB}
+    assert c.world.machines[commanded].run_command("group-start", "", GROUP) == ""
+    c.run(6)
+    assert c.operations == ["node2 stop db", "node2 stop disk", "node1 start disk", "node1 start db"]
+
+
 def test_stray_copy_is_stopped_within_a_minute_and_raises_an_alarm(config: ClusterConfig) -> None:
     c = boot_cluster(config)
     c.second.kernel.services |= {DISK, DB}
