@@ -325,8 +325,24 @@ def test_random_faults_and_a_blackout_cause_no_takeover(seed: int) -> None:
     assert run_majority_plan(random_cluster.draw_plan(seed, manual=True)).violations == []
 
 
-def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage() -> None:
-    sim = start_on_node2("pair", WEB, MANUAL_TAKEOVER)
+@pytest.mark.system
+@pytest.mark.parametrize("can_start", [True, False])
+def test_delay_applies_to_a_group_that_runs_nowhere_after_its_maintenance(can_start: bool) -> None:
+    sim = start_on_node2("pair", DATABASE, 4 * SECOND)
+    assert sim.node(1).run_command("maintenance-on", "", DATABASE) == ""
+    sim.run(1)
+    sim.node(2).power_off()
+    sim.node(2).agents[DATABASE, "mysqld"] = AgentBehavior(is_missing=not can_start)
+    boot(sim, 2)
+    sim.run(5)
+    assert sim.node(1).run_command("maintenance-off", "", DATABASE) == ""
+    sim.run(6)
+    assert sim.owners(DATABASE) == ["node2" if can_start else "node1"]
+
+
+@pytest.mark.parametrize("delay_ns", [MANUAL_TAKEOVER, pytest.param(20 * SECOND, marks=pytest.mark.system)])
+def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage(delay_ns: int) -> None:
+    sim = start_on_node2("pair", WEB, delay_ns)
     sim.node(1).hang_daemon()
     sim.world.network.switches_down.add("eth0")
     sim.run(3)

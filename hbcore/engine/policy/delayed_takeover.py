@@ -5,7 +5,7 @@ group, so it survives restarts and reaches nodes that join later. Its author tel
 
 - The node that it names writes it before each start, and withdraws it when it gives the group up of its own accord. A
   pair omits this, because the stored ownership of either node identifies the owner.
-- Another node writes it once the owner is lost. A delay counts from then.
+- Another node writes it once the owner is lost. A delay counts from then, as it does for one without an author.
 - An operator writes it with `hbctl group start`, which approves the takeover.
 
 An owner that returns from a loss may have data that no other node has. With manual failover, it keeps the reservation
@@ -79,14 +79,25 @@ def reserve_for_start(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def reserve_as_last_owner(state: EngineState, group: Group, now_ns: int) -> None:
     """Reserve a group with manual failover that this node owned until a crash, isolation, maintenance or edit."""
-    if group.definition.takeover_delay_ns != MANUAL_TAKEOVER:
-        return
+    if group.definition.takeover_delay_ns == MANUAL_TAKEOVER:
+        _reserve_if_free(state, group, state.node_name, now_ns, by=state.node_name)
+
+
+def begin_delay(state: EngineState, group: Group, owner: str, now_ns: int) -> None:
+    """Reserve a group with a delayed failover for an `owner` that has lost it, until the delay has passed from now.
+
+    The owner is not the author: that reservation would never end in a pair if it stayed up but could not run the group.
+    """
+    if owner and group.definition.takeover_delay_ns not in (0, MANUAL_TAKEOVER):
+        _reserve_if_free(state, group, owner, now_ns, by="")
+
+
+def _reserve_if_free(state: EngineState, group: Group, node: str, now_ns: int, *, by: str) -> None:
     if _get_reservation(state, group) or not state.is_wanted(group.name):
         return
     ended = state.overrides.get(RESERVED_OVERRIDE, group.name)
     version = ended.version + 1 if ended else 1  # the lowest, so that a takeover approved meanwhile outranks it
-    node = state.node_name
-    state.overrides.merge([Override(RESERVED_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
+    state.overrides.merge([Override(RESERVED_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=by)])
 
 
 def may_begin_start(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -101,6 +112,7 @@ def end_reservation(state: EngineState, group: Group, reason: str, now_ns: int) 
     """
     if reason in _CUT_OFF_LOSSES and not state.uses_majority:
         reserve_as_last_owner(state, group, now_ns)
+        begin_delay(state, group, state.node_name, now_ns)
     if state.is_omitted(group.name) and state.is_wanted(group.name):
         return
     is_requested = reason == "pinned" or state.is_standby(state.node_name)

@@ -184,6 +184,7 @@ def _update_frozen(
     if policy.vote_in_maintenance(state, group, now_ns, adopt=adopt):
         _adopt(state, group, now_ns)
     elif may_end and not instances and _may_end_without_instance(state, group, now_ns):
+        delayed_takeover.begin_delay(state, group, override.owner, now_ns)
         _end(state, group, override, now_ns)
         _thaw(state, group, now_ns)
 
