@@ -7,12 +7,14 @@ temporary `policy-rc.d` behind.
 
 from __future__ import annotations
 
+import ast
 import fcntl
 import hashlib
 import importlib.util
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -30,6 +32,12 @@ VENV = ROOT / ".venv"
 LEVELS = ("venv", "demo", "test", "pictures", "bench", "test-system", "clean-systems", "test-all")
 LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 BENCH_LOCK_FILE = "requirements-bench.lock"  # the plotting library, which later levels do not need
+UV_LOCK_FILE = "scripts/uv-requirements.lock"
+PIP = (str(VENV / "bin/python"), "-m", "pip", "--disable-pip-version-check", "--no-input")
+# --no-deps: a lock file is complete, and pip would resolve the extras again and find unhashed versions.
+PIP_INSTALL = (*PIP, "install", "--progress-bar=off", "--no-deps")
+# uv does not read pip's configuration. With any of these settings, pip installs the packages itself.
+PIP_ONLY_SETTINGS = frozenset({"no-index", "no-binary", "proxy", "client-cert", "trusted-host"})
 BENCH_PACKAGES = ("pcs",)  # listed under test-all, so that CI, which sets up test-system, does not install them
 SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
@@ -84,6 +92,14 @@ class AptPackage:
             )
             for choices in (required.split("|") for required in self.program.split(","))
         )
+
+
+@dataclass(frozen=True)
+class StepResult:
+    """The outcome of a command, with its lines of output."""
+
+    succeeded: bool
+    output: list[str]
 
 
 def fail(message: str) -> NoReturn:
@@ -236,15 +252,60 @@ def ensure_python_packages(lock: str) -> None:
             print(f"hbtui set-up: .venv with Python {sys.version.split()[0]}", flush=True)
             run_step([sys.executable, "-m", "venv", "--clear", str(VENV)], env, "no virtual environment can be made")
         print(f"hbtui set-up: packages of {lock} (once)", flush=True)
-        pip = [str(VENV / "bin/python"), "-m", "pip", "--disable-pip-version-check", "--no-input"]
-        # --no-deps: the lock file is complete, and pip would resolve the extras again and find unhashed versions.
-        pip_install = [*pip, "install", "--progress-bar=off", "--no-deps"]
-        pinned = [*pip_install, "--require-hashes", "-r", str(ROOT / lock)]
-        run_step(pinned, env, "the first set-up needs a package index (PyPI)")
-        run_step([*pip_install, "--no-build-isolation", "-e", str(ROOT)], env, "this tree itself does not install")
-        run_step([*pip, "check"], env, f"{lock} lacks what its packages need: make lock")
+        if not install_with_uv(lock, env):
+            install_with_pip(lock, env)
         for lock_file in {lock, LOCK_FILES["venv"]}:  # the development lock includes the runtime lock's pins
             (VENV / f".{lock_file}.done").write_text(compute_stamp(lock_file))
+
+
+def install_with_pip(lock: str, env: dict[str, str]) -> None:
+    pinned = [*PIP_INSTALL, "--require-hashes", "-r", str(ROOT / lock)]
+    run_step(pinned, env, "the first set-up needs a package index (PyPI)")
+    run_step([*PIP_INSTALL, "--no-build-isolation", "-e", str(ROOT)], env, "this tree itself does not install")
+    run_step([*PIP, "check"], env, f"{lock} lacks what its packages need: make lock")
+
+
+def install_with_uv(lock: str, env: dict[str, str]) -> bool:
+    """Do the work of `install_with_pip` faster, with a temporary copy of uv. Return False if pip must do it."""
+    config = subprocess.run([*PIP, "config", "list"], env=env, capture_output=True, text=True, check=False)
+    uv_env = build_uv_environment(env, config.stdout.splitlines())
+    if config.returncode or uv_env is None:
+        return False
+    with tempfile.TemporaryDirectory(dir=VENV) as directory:  # /tmp may be mounted noexec
+        fetch_uv = [*PIP_INSTALL, "--only-binary=:all:", f"--target={directory}"]
+        uv = [f"{directory}/bin/uv", "--no-config", f"--cache-dir={directory}/cache", "pip"]
+        commands = (
+            [*fetch_uv, "--require-hashes", "-r", str(ROOT / UV_LOCK_FILE)],
+            [*uv, "install", "--no-deps", "--compile-bytecode", "--require-hashes", "-r", str(ROOT / lock)],
+            [*uv, "install", "--no-deps", "--no-build-isolation", "-e", str(ROOT)],
+            [*uv, "check"],
+        )
+        if all(try_step(command, uv_env).succeeded for command in commands):
+            return True
+    print("hbtui set-up: uv is unavailable or has failed; using pip", flush=True)
+    return False
+
+
+def build_uv_environment(env: dict[str, str], pip_config: list[str]) -> dict[str, str] | None:
+    """Return an environment that gives uv the index and certificates of pip, or None if uv must not be used.
+
+    `pip_config` is the output of `pip config list`. Extra indexes are left to pip, which runs if uv misses a package.
+    """
+    settings: dict[str, str] = {}
+    for section in ("global.", "install.", ":env:."):  # in ascending precedence
+        for line in pip_config:
+            if line.startswith(section):
+                name, _, value = line.removeprefix(section).partition("=")
+                settings[name] = ast.literal_eval(value)
+    if PIP_ONLY_SETTINGS & settings.keys():
+        return None
+    uv_env = {name: value for name, value in env.items() if not name.startswith("UV_")}
+    uv_env["VIRTUAL_ENV"] = str(VENV)
+    if index := settings.get("index-url"):
+        uv_env["UV_DEFAULT_INDEX"] = index  # not an argument, because it may contain a password
+    if certificates := settings.get("cert") or env.get("REQUESTS_CA_BUNDLE") or ssl.get_default_verify_paths().cafile:
+        uv_env["SSL_CERT_FILE"] = certificates
+    return uv_env
 
 
 def is_venv_usable() -> bool:
@@ -259,13 +320,21 @@ def is_venv_usable() -> bool:
 
 
 def run_step(command: list[str], env: dict[str, str], failure_hint: str) -> None:
-    """Run a command, printing its latest output line periodically. If it fails, print its last 30 lines and exit."""
+    """Run a command. If it fails, print its last 30 lines and exit."""
+    result = try_step(command, env)
+    if not result.succeeded:
+        print("\n".join(result.output[-30:]), file=sys.stderr)
+        fail(f"{' '.join(command[:6])} ... failed (see above); {failure_hint}")
+
+
+def try_step(command: list[str], env: dict[str, str]) -> StepResult:
+    """Run a command, printing its latest output line periodically."""
     started = time.monotonic()
     with tempfile.TemporaryFile() as out:
         try:
             process = subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT)
         except OSError as error:
-            fail(f"{command[0]}: {error.strerror}; {failure_hint}")
+            return StepResult(False, [f"{command[0]}: {error.strerror}"])
         try:
             while (exit_code := wait_for_exit(process)) is None:
                 newest = read_output(out)[-1:] or [" ".join(command[:6])]
@@ -274,9 +343,7 @@ def run_step(command: list[str], env: dict[str, str], failure_hint: str) -> None
             process.kill()
             process.wait()
             raise
-        if exit_code:
-            print("\n".join(read_output(out)[-30:]), file=sys.stderr)
-            fail(f"{' '.join(command[:6])} ... failed (see above); {failure_hint}")
+        return StepResult(exit_code == 0, read_output(out))
 
 
 def wait_for_exit(process: subprocess.Popen[bytes]) -> int | None:

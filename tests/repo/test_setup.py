@@ -2,7 +2,7 @@
 
 The real scripts run in a temporary project with a package index on disk. There, `asks` requires `offers[more]`, which
 has a newer version than the pinned one. Both Debian 12's pip and the latest pip, which is pinned for the tests, are
-covered.
+covered. The index has no uv, so the setup must fall back to pip.
 """
 
 from __future__ import annotations
@@ -110,6 +110,19 @@ def test_setup_installs_pinned_versions_despite_newer_releases(tree: Path, pip: 
     program = "import asks, offers, extra; print(asks.version, offers.version, extra.version)"
     versions = subprocess.run([tree / ".venv/bin/python", "-c", program], capture_output=True, text=True, check=True)
     assert versions.stdout == "1.0 1.0 1.0\n"
+
+
+def test_uv_gets_the_index_and_certificates_that_pip_would_use() -> None:
+    config = [":env:.index-url='https://a/?b=c'", "global.index-url='https://other'", "install.cert='/ca.pem'"]
+    assert setup.build_uv_environment({"UV_INDEX": "https://other"}, config) == {
+        "UV_DEFAULT_INDEX": "https://a/?b=c",
+        "SSL_CERT_FILE": "/ca.pem",
+        "VIRTUAL_ENV": str(setup.VENV),
+    }
+
+
+def test_uv_is_not_used_if_pip_must_stay_offline() -> None:
+    assert setup.build_uv_environment({}, ["global.no-index='true'"]) is None
 
 
 def test_pcs_is_installed_for_benchmarks_but_not_for_ci() -> None:
