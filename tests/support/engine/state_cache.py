@@ -19,7 +19,7 @@ def cached_state(build: Callable[P, T]) -> Callable[P, T]:
     """
     states: dict[str, bytes] = {}
 
-    @functools.wraps(build)
+    @functools.wraps(build, updated=())
     def build_or_copy(*args: P.args, **kwargs: P.kwargs) -> T:
         key = repr((args, kwargs))
         if key in states:

@@ -368,7 +368,7 @@ class SimDaemon:
                 )
                 for run in runs
             ]
-            self._schedule(STATUS_CHECK_NS, lambda: self.send_events(*results))
+            self._schedule(STATUS_CHECK_NS, partial(self.send_events, *results))
             return
         requested_ns = machine.now
 
@@ -556,7 +556,11 @@ class SimDaemon:
 
         It also runs while the daemon is stalled; the events that it sends then wait in the queue.
         """
-        self.machine.schedule_in_kernel(delay_ns, lambda: callback() if self.alive else None)
+        self.machine.schedule_in_kernel(delay_ns, partial(self._run_if_alive, callback))
+
+    def _run_if_alive(self, callback: Callable[[], None]) -> None:
+        if self.alive:
+            callback()
 
 
 def _find_crash_index(crash_point: CrashPoint | None, effects: Sequence[Effect]) -> int:

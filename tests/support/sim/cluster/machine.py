@@ -610,14 +610,13 @@ class SimMachine:
 
     def schedule_in_kernel(self, delay_ns: int, callback: Callable[[], None]) -> None:
         """Schedule work that is independent of hbcored. A pause postpones it, and a power failure drops it."""
-        boot_id = self._boot_id
+        # Not a closure: such work is nearly always pending, and `cached_state` must be able to pickle it.
+        self.world.schedule(delay_ns, partial(self._run_in_kernel, self._boot_id, callback))
 
-        def fire() -> None:
-            if self._boot_id != boot_id:
-                return
-            if self.paused:
-                self.world.schedule(STALLED_RETRY_NS, fire)
-            else:
-                callback()
-
-        self.world.schedule(delay_ns, fire)
+    def _run_in_kernel(self, boot_id: int, callback: Callable[[], None]) -> None:
+        if self._boot_id != boot_id:
+            return
+        if self.paused:
+            self.schedule_in_kernel(STALLED_RETRY_NS, callback)
+        else:
+            callback()

@@ -29,6 +29,7 @@ from hbcore.model.effects import LogEvent
 from hbcore.pacemaker.events import _describe_fencing
 from hbcore.pacemaker.history import parse_fence_history
 from tests.support.daemon.incidents import IncidentCollector, check_incidents
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -74,6 +75,9 @@ class Cluster(MajorityChecker):
             for number, (at_ns, node, entry) in enumerate(self._logged)
         ]
         return check_incidents(view, events)
+
+
+boot_cluster = cached_state(Cluster)
 
 
 def fail_starts(world: SimWorld) -> None:
@@ -123,7 +127,7 @@ def test_fault_gives_one_incident(
     nodes: list[str],
     action: Action | None,
 ) -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     inject(cluster.sim)
     cluster.sim.run(seconds)
     accounts = set()
@@ -135,7 +139,7 @@ def test_fault_gives_one_incident(
 
 
 def test_failed_stop_keeps_its_key_through_fencing_and_is_told_after_the_nodes_return() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     fail_stop(cluster.sim)
     kinds: dict[str, set[str]] = {}
     for _ in range(24):
@@ -186,7 +190,7 @@ def test_downtime_does_not_shrink_when_its_first_events_are_no_longer_recent() -
 
 
 def test_further_impact_leaves_out_only_what_the_title_states() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     cluster.sim.machines[0].kill_services()
     cluster.sim.run(12)
     (incident,) = cluster.list_incidents(1)
@@ -196,7 +200,7 @@ def test_further_impact_leaves_out_only_what_the_title_states() -> None:
 
 
 def test_node_without_quorum_does_not_say_that_the_other_sides_group_is_down() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     isolated = cluster.sim.machines[2]
     isolated.power_off()
     cluster.sim.network.firewalled.add(2)
@@ -213,7 +217,7 @@ def test_node_without_quorum_does_not_say_that_the_other_sides_group_is_down() -
 
 
 def test_group_in_maintenance_on_a_lost_node_is_the_effect() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     assert cluster.sim.machines[0].run_command("maintenance-on", "", GROUP) == ""
     cluster.sim.run(2)
     cluster.sim.machines[0].power_off()
@@ -412,7 +416,7 @@ def test_titles_fit_with_long_names(language: str) -> None:
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
-    cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
+    cluster = boot_cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
     owner, *others = cluster.sim.machines
     for machine in others:
         machine.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
@@ -430,7 +434,7 @@ def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
 
 
 def test_advice_stays_the_same_during_a_slow_retry() -> None:
-    cluster = Cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    cluster = boot_cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
     standby, other = cluster.sim.machines
     other.agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
     assert standby.run_command("standby", "node1") == ""
@@ -444,7 +448,7 @@ def test_advice_stays_the_same_during_a_slow_retry() -> None:
 
 
 def test_standby_is_lifted_first_after_the_owner_is_lost() -> None:
-    cluster = Cluster(with_ping_node(with_fence_devices(build_cluster(2, exclusive_groups=1))))
+    cluster = boot_cluster(with_ping_node(with_fence_devices(build_cluster(2, exclusive_groups=1))))
     assert cluster.sim.machines[1].run_command("standby", "node2") == ""
     cluster.sim.run(1)
     cluster.sim.machines[0].power_off()
@@ -461,7 +465,7 @@ def list_reason_codes(machine: SimMachine) -> list[str]:
 @pytest.mark.parametrize("witnesses", [0, 1])
 def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
     config = build_cluster(2 + witnesses, witnesses=witnesses, exclusive_groups=1)
-    cluster = Cluster(with_ping_node(with_fence_devices(config)))
+    cluster = boot_cluster(with_ping_node(with_fence_devices(config)))
     owner, *survivors = cluster.sim.machines
     assert survivors[0].run_command("standby", "node2") == ""
     cluster.sim.run(1)
@@ -475,7 +479,7 @@ def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
 
 
 def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
-    cluster = Cluster(with_ping_node(with_fence_devices(build_cluster(3, witnesses=1, exclusive_groups=1))))
+    cluster = boot_cluster(with_ping_node(with_fence_devices(build_cluster(3, witnesses=1, exclusive_groups=1))))
     owner, server, witness = cluster.sim.machines
     cluster.sim.network.firewalled.add(witness.index)
     cluster.sim.run(1)
@@ -491,7 +495,7 @@ def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
 
 
 def test_standby_is_not_lifted_first_after_a_failed_stop() -> None:
-    cluster = Cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
+    cluster = boot_cluster(with_ping_node(build_cluster(2, exclusive_groups=1)))
     owner, standby = cluster.sim.machines
     assert standby.run_command("standby", "node2") == ""
     cluster.sim.run(1)
@@ -511,7 +515,7 @@ def test_standby_is_not_lifted_before_the_data_is_checked() -> None:
 
 
 def test_forced_quorum_is_not_advised_while_the_other_side_runs() -> None:
-    cluster = Cluster(with_ping_node(build_cluster(3, exclusive_groups=1)))
+    cluster = boot_cluster(with_ping_node(build_cluster(3, exclusive_groups=1)))
     cluster.sim.network.firewalled.add(2)
     cluster.sim.run(6)
     (incident,) = cluster.list_incidents(2)
@@ -519,7 +523,7 @@ def test_forced_quorum_is_not_advised_while_the_other_side_runs() -> None:
 
 
 def test_standby_is_not_lifted_during_its_own_move() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     assert cluster.sim.machines[0].run_command("standby", "node1") == ""
     for _ in range(40):
         cluster.sim.run(0.03)
@@ -528,7 +532,7 @@ def test_standby_is_not_lifted_during_its_own_move() -> None:
 
 
 def test_pin_does_not_keep_a_group_down() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     cluster.sim.machines[1].agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"start"}))
     assert cluster.sim.machines[0].run_command("group-move", "node2", GROUP) == ""
     cluster.sim.run(5)
@@ -537,7 +541,7 @@ def test_pin_does_not_keep_a_group_down() -> None:
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_peer_that_left_after_a_failed_stop_is_no_network_fault(nodes: int) -> None:
-    cluster = Cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
+    cluster = boot_cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
     cluster.sim.machines[0].agents[GROUP, SERVICE] = AgentBehavior(failing=frozenset({"stop"}))
     cluster.sim.machines[0].request_shutdown()
     cluster.sim.run(25)

@@ -18,6 +18,7 @@ from hbcore.model.effects import Effect, RunOperation
 from hbcore.model.events import ShutdownRequested
 from hbcore.model.timing import PROFILES
 from tests.support.engine.majority import database_config
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -48,7 +49,9 @@ class Recovery(MajorityChecker):
         resources = (address, replace(database, policy=POLICY, check=CHECK))
         group = replace(config.groups[0], resources=resources, checks=(replace(CHECK, name="uplink"),))
         config = replace(config, groups=(group,))
-        self.owner, self.peer, *_ = SimWorld(with_fence_devices(config) if has_fencing else config, self).machines
+        if has_fencing:
+            config = with_fence_devices(config)
+        self.owner, self.peer, *_ = SimWorld(config, self).machines
         if stage == "operation":
             self.owner.agents[DB] = AgentBehavior(start_ns=70 * SECOND)
         else:
@@ -92,10 +95,13 @@ class Recovery(MajorityChecker):
         return status.groups[0].state, {alarm.code for alarm in status.alarms if alarm.subject == GROUP}
 
 
+start_recovery = cached_state(Recovery)
+
+
 @both_modes
 @both_stages
 def test_long_start_survives_restarts_and_raises_an_alarm_after_a_minute(stage: str, nodes: int) -> None:
-    c = Recovery(stage, nodes)
+    c = start_recovery(stage, nodes)
     assert c.owner.hot_restart(c.owner.config) == ""
     c.run(10)
     c.world.crash(c.owner, "daemon")
@@ -116,7 +122,7 @@ def test_long_start_survives_restarts_and_raises_an_alarm_after_a_minute(stage: 
 def test_operator_interrupts_a_long_start(
     stage: str, nodes: int, is_resumed: bool, verb: str, hosts: list[str]
 ) -> None:
-    c = Recovery(stage, nodes)
+    c = start_recovery(stage, nodes)
     if is_resumed:
         assert c.owner.hot_restart(c.owner.config) == ""
         c.run(3)
@@ -130,7 +136,7 @@ def test_operator_interrupts_a_long_start(
 
 
 def test_loss_of_ownership_interrupts_a_long_start() -> None:
-    c = Recovery("operation", has_fencing=False)
+    c = start_recovery("operation", has_fencing=False)
     network = c.world.network
     network.interface_faults[c.owner.index, network.service_interface] = "silent"
     c.run(15)
@@ -138,7 +144,7 @@ def test_loss_of_ownership_interrupts_a_long_start() -> None:
 
 
 def test_check_that_never_passes_fails_the_start_at_its_timeout() -> None:
-    c = Recovery("check")
+    c = start_recovery("check")
     c.run(65)
     assert c.stops == []
     c.run(15)
@@ -146,14 +152,14 @@ def test_check_that_never_passes_fails_the_start_at_its_timeout() -> None:
 
 
 def test_service_that_exits_before_its_check_passes_fails_the_start() -> None:
-    c = Recovery("check")
+    c = start_recovery("check")
     c.owner.kill_services()
     c.run(4)
     assert (c.hosts, c.counts["start-failed"]) == (["node2"], 1)
 
 
 def test_first_passed_check_ends_the_allowance() -> None:
-    c = Recovery("check")
+    c = start_recovery("check")
     c.owner.failing_checks.clear()
     c.run(5)
     c.owner.failing_checks.add(CHECK.name)
@@ -164,7 +170,7 @@ def test_first_passed_check_ends_the_allowance() -> None:
 @pytest.mark.parametrize("remedy", ["passes", "corrected", "removed"])
 def test_start_is_logged_only_when_the_check_is_no_longer_awaited(remedy: str) -> None:
     """That event ends the outage whose duration is reported."""
-    c = Recovery("check")
+    c = start_recovery("check")
     assert c.counts["group-started"] == 0
     if remedy == "passes":
         c.owner.failing_checks.clear()
@@ -175,7 +181,7 @@ def test_start_is_logged_only_when_the_check_is_no_longer_awaited(remedy: str) -
 
 
 def test_mistyped_check_of_a_running_service_is_critical_until_it_is_removed() -> None:
-    c = Recovery("check")
+    c = start_recovery("check")
     c.set_check(None)
     c.run(3)
     c.set_check(CHECK)
