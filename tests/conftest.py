@@ -6,6 +6,7 @@ expected failure (xfail) fails the run. This module imports nothing from the pro
 
 from __future__ import annotations
 
+import fcntl
 import gc
 import os
 import signal
@@ -71,6 +72,16 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.collect()
         gc.freeze()
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
+    """Let one worker at a time import a test module, so that the others find its bytecode instead of compiling it."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open("rb") as source:
+        fcntl.flock(source, fcntl.LOCK_EX)
+        return (yield)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
