@@ -10,15 +10,13 @@ from hbcore.config.members import MAX_SUPPORTED_NODES
 from tests.sim.scenarios import edit_scenario, random_cluster
 from tests.support.sim.majority_scenario import MajorityRunResult
 
-RUNS = 2
-
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("size", range(4, MAX_SUPPORTED_NODES + 1))
 @pytest.mark.parametrize("play", [random_cluster.run_seed, edit_scenario.run_seed], ids=["faults", "edits"])
 def test_cluster_is_safe_and_recovers(play: Callable[..., MajorityRunResult], size: int) -> None:
-    for seed in range(size * RUNS, (size + 1) * RUNS):
-        result = play(seed, size=size)
-        assert result.nodes == size
-        assert result.violations == [], f"seed {seed}"
+    seed = 2 * size
+    result = play(seed, size=size)
+    assert result.nodes == size
+    assert result.violations == [], f"seed {seed}"

@@ -16,7 +16,7 @@ from tests.support.sim.majority_scenario import MajorityRunResult, draw_majority
 from tests.support.sim.shrink import first_violation, shrink_plan
 
 
-@pytest.mark.parametrize("seeds", [(0,), pytest.param((3, 4), marks=pytest.mark.system)], ids=str)
+@pytest.mark.parametrize("seeds", [(3, 4), pytest.param((0,), marks=pytest.mark.system)], ids=str)
 @pytest.mark.parametrize("play", [random_cluster.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
 def test_majority_cluster_keeps_a_single_owner_under_random_faults(
     play: Callable[[int], MajorityRunResult], seeds: tuple[int, ...]

@@ -15,10 +15,12 @@ from hbcore.model.events import Actor, CommandReceived
 from tests.support.sim.configs import build_cluster
 from tests.support.sim.placement_cases import PlacementCase, get_engine, run_case
 
+# Only the first node is lost, so the other two of three nodes are interchangeable.
 FENCED_SUBSETS = [
     pytest.param(flags, id="".join(str(int(flag)) for flag in flags))
     for nodes in (2, 3)
     for flags in product((False, True), repeat=nodes)
+    if flags[1:] != (False, True)
 ]
 
 

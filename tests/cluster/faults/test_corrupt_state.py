@@ -31,8 +31,8 @@ pytestmark = pytest.mark.system
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("damage", [b"", b"\x00" * 300, b'{"format":1,"checksum":"00","payload":{}}'])
-def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Cluster, damage: bytes) -> None:
+def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Cluster) -> None:
+    damage = b"\x00" * 300  # the unit tests cover the other kinds
     c = cluster
     reset_cluster(c)
     c.power_off("node2")

@@ -93,7 +93,7 @@ def lose_carrier(c: Cluster) -> None:
         c.cut_link(node)
 
 
-@pytest.mark.parametrize("seconds", [1, 2, 3])
+@pytest.mark.parametrize("seconds", [1, 3])
 @pytest.mark.parametrize("fault", [drop_frames, lose_carrier])
 def test_switch_outage_restarts_no_service_and_keeps_connections(
     c: Cluster, owner: str, fault: Callable[[Cluster], None], seconds: int

@@ -35,10 +35,9 @@ def run_demo(*arguments: str) -> tuple[int, dict[str, Any]]:
     return result.returncode, json.loads(result.stdout)
 
 
-@pytest.mark.slow  # `make demo ARGS=--once` does the same
-@pytest.mark.parametrize("nodes", [(), ("--nodes", "node1,node2,node3")], ids=["two", "three"])
-def test_tutorial_cluster_fails_over_and_back(nodes: tuple[str, ...]) -> None:
-    code, summary = run_demo(*nodes)
+@pytest.mark.slow  # `make demo ARGS=--once` does the same with three nodes
+def test_tutorial_cluster_fails_over_and_back() -> None:
+    code, summary = run_demo()
     assert code == 0, summary
     assert summary["ok"] and summary["moved"] and summary["came_back"] and not summary["two_owners"]
     for step, node in (("start", "node1"), ("takeover", "node2"), ("failback", "node1")):

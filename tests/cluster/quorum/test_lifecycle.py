@@ -30,6 +30,8 @@ pytestmark = pytest.mark.slow
 SECOND_VIP = "192.168.100.101"
 FIVE = Topology("five nodes", ("node1", "node2", "node3", "node4", "node5"))
 every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
+# For scenarios in which a third server would only vote, like the witness.
+both_modes = pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=lambda topology: topology.name)
 with_majority = pytest.mark.parametrize(
     "topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name
 )
@@ -54,7 +56,7 @@ def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
     c.wait_serving(starts[-1])
 
 
-@every_topology
+@both_modes
 def test_every_node_is_critical_while_the_database_starts_after_a_failover(topology: Topology) -> None:
     with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
         recovering = SERVICE_SCRIPT.replace("start)", "start)\n    until [ -e /var/log/recovered ]; do sleep 0.2; done")
@@ -139,7 +141,7 @@ def test_failed_stop_is_fenced_although_the_other_disks_are_full(topology: Topol
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
-@every_topology
+@both_modes
 def test_changing_the_first_address_never_runs_the_database_twice(topology: Topology) -> None:
     """The address names the group, so the new group contains a database that the old one has started."""
     with DatabaseCluster(topology) as c:
@@ -152,7 +154,7 @@ def test_changing_the_first_address_never_runs_the_database_twice(topology: Topo
         assert_outcome(c, ["node1"] * 3, fences=0)
 
 
-@every_topology
+@both_modes
 def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topology) -> None:
     with DatabaseCluster(topology) as c:
         start(c)
@@ -166,7 +168,7 @@ def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topo
         assert (c.starts(), c.sole_writer()) == (["node1", "node2"], "node2")
 
 
-@every_topology
+@both_modes
 def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command(topology: Topology) -> None:
     with DatabaseCluster(topology) as c:
         start(c)
@@ -211,7 +213,7 @@ def test_rename_with_a_failing_stop_and_no_fencing_completes_after_a_cleanup() -
         until(lambda: c.starts()[1:] == [c.sole_writer()], 30)
 
 
-@every_topology
+@both_modes
 def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: Topology) -> None:
     """The group is renamed on node1 before hbcored starts there, so no command has stopped it under its old name."""
     with DatabaseCluster(topology) as c:

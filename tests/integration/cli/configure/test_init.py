@@ -23,6 +23,7 @@ pytestmark = pytest.mark.system
 
 # The host Node1, with eth0, a second link on eth1 and a default gateway.
 HOST_SETUP = """
+export RES_OPTIONS=attempts:0 # no name server is reachable, and each query would wait for 3 s
 hostname Node1
 ip link set lo up
 ip link add eth0 type veth peer name eth1
