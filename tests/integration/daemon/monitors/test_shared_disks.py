@@ -57,4 +57,5 @@ async def test_link_that_returns_at_once_is_not_reported(tmp_path: Path, monkeyp
     haresources = f"node1 Filesystem::{tmp_path}/back::/a::ext4 Filesystem::{tmp_path}/gone::/b::ext4\n"
     config = parse_draft({"ha.cf": b"bcast eth0\nnode node1 node2\n", "haresources": haresources.encode()})
     asyncio.get_running_loop().call_soon((tmp_path / "back").touch)
-    assert [disk.name for disk in await anext(watch_disks(config.groups, "node2"))] == [f"{tmp_path}/gone"]
+    missing = await anext(watch_disks(list(iter_required_disks(config.groups, "node2"))))
+    assert [disk.name for disk in missing] == [f"{tmp_path}/gone"]
