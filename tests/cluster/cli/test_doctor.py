@@ -124,7 +124,7 @@ def test_healthy_cluster_has_no_findings(c: Cluster) -> None:
 @pytest.mark.needs("nft", "getent")
 def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
     host = HOST["node2"]
-    until(lambda: "why-vip-answers" in alarms(broken, "node2"), 20)
+    until(lambda: "why-script-missing-here" in alarms(broken, "node2"), 30)
     code, findings = doctor(broken, "node2")
     assert code == 1
     fixes = {
@@ -160,7 +160,8 @@ def test_peer_option_reports_remote_faults_over_ssh(broken: Cluster, tmp_path: P
         "uid-mismatch",
         "link-down",
     }
-    assert {name for node, name in findings if node == local} <= {"link-down", "alarms"}
+    # The incident is critical while node2 tries to take over, which ends when its periodic check misses the script.
+    assert {name for node, name in findings if node == local} <= {"link-down", "alarms", "critical"}
     (script,) = [finding for (node, name), finding in findings.items() if name.startswith("script-missing")]
     assert script["node"] == remote and f"{local} has it" in script["fix"]
     assert (
