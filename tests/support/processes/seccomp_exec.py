@@ -32,15 +32,16 @@ class SockFprog(ctypes.Structure):
 
 
 def deny_sockets_filter() -> list[Instruction]:
-    """Return a filter that kills the process on socketpair(2), and on socket(2) for any family but AF_UNIX."""
+    """Return a filter that kills the process on socketpair(2), and on socket(2) except for Unix and netlink."""
     arch, *calls = ARCHITECTURES[platform.machine()]
     return [
         (LOAD, 0, 0, ARCH),
-        (JUMP_IF_EQUAL, 0, 6, arch),
+        (JUMP_IF_EQUAL, 0, 7, arch),
         (LOAD, 0, 0, SYSCALL_NR),
         (JUMP_IF_EQUAL, 1, 0, calls[0]),
-        (JUMP_IF_EQUAL, 3, 2, calls[1]),
+        (JUMP_IF_EQUAL, 4, 3, calls[1]),
         (LOAD, 0, 0, ARG0),
+        (JUMP_IF_EQUAL, 1, 0, AF_NETLINK),  # the configuration is checked against the host's interfaces
         (JUMP_IF_EQUAL, 0, 1, AF_UNIX),  # libc's if_nametoindex needs a Unix socket
         (RETURN, 0, 0, ALLOW),
         (RETURN, 0, 0, KILL_PROCESS),  # also for system calls of another architecture
