@@ -72,7 +72,7 @@ def build_sdist_and_wheel() -> tuple[Path, Path]:
     archive = ["archive", f"--prefix={name}/", f"--output={sdist}"]
     run_git(*archive, "HEAD")
     __, commit_time = read_commit_info()
-    pip = [sys.executable, "-m", "pip", "wheel", "-qq", "--disable-pip-version-check", "--no-cache-dir", "--no-deps"]
+    pip = [sys.executable, "-Pm", "pip", "wheel", "-qq", "--disable-pip-version-check", "--no-cache-dir", "--no-deps"]
     environment = {**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)}
     subprocess.run([*pip, "--no-build-isolation", f"--wheel-dir={DIST_DIR}", sdist], check=True, env=environment)
     (wheel,) = DIST_DIR.glob("*.whl")
@@ -172,7 +172,7 @@ def fetch_wheels(directory: Path, python: str, pins: Mapping[str, str]) -> Path:
     target = directory / python
     machine = platform.machine()
     lock.write_text("".join(pins.values()))
-    pip = [sys.executable, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
+    pip = [sys.executable, "-Pm", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
     platforms = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
     options = ["--only-binary=:all:", f"--python-version={python}", *platforms, f"--target={target}"]
     subprocess.run([*pip, *options, "--require-hashes", "-r", str(lock)], check=True)

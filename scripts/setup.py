@@ -369,6 +369,7 @@ def main(arguments: list[str]) -> None:
         fail(f"usage: setup {'|'.join(LEVELS)}")
     for signum in STOP_SIGNALS:
         signal.signal(signum, exit_on_signal)
+    os.chdir(ROOT)  # `python -m` imports from the working directory, which another user may be able to write
     ensure_apt_packages(arguments[0])
     ensure_python_packages(LOCK_FILES[arguments[0]])
     if arguments[0] == "bench":

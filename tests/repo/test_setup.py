@@ -104,7 +104,9 @@ def test_setup_installs_pinned_versions_despite_newer_releases(tree: Path, pip: 
     create_venv(tree, Path(pip))
     inherited = {key: value for key, value in os.environ.items() if not key.startswith("PIP_")}
     env = {**inherited, "PIP_CONFIG_FILE": os.devnull, "PIP_INDEX_URL": (tree.parent / "index").as_uri()}
-    result = subprocess.run([tree / "scripts/setup", "venv"], env=env, capture_output=True, text=True, check=False)
+    (tree.parent / "pip.py").write_text("raise SystemExit('imported from the working directory')")
+    argv = [str(tree / "scripts/setup"), "venv"]
+    result = subprocess.run(argv, cwd=tree.parent, env=env, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
     assert "WARNING" not in result.stdout + result.stderr
     program = "import asks, offers, extra; print(asks.version, offers.version, extra.version)"
