@@ -22,7 +22,7 @@ from tests.support.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_
 
 @pytest.mark.timeout(2400)  # 100 runs take about 4 minutes of CPU time
 @pytest.mark.parametrize(
-    "runs", [1, pytest.param(10, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)]
+    "runs", [2, pytest.param(10, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)]
 )
 def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
     # Few plans have a failing start script, so consecutive seeds may never exercise one.
