@@ -125,12 +125,12 @@ class SystemdDriver:
     async def interrupt_start(self, unit: str, timeout_s: float) -> UnitResult | None:
         """End the start of a unit that is activating. Return an UNKNOWN result if processes remain at the timeout.
 
-        systemd skips ExecStop= for such a unit (systemd.service(5)). A unit that depends on that command therefore
-        gets half of the timeout to complete its start.
+        systemd skips ExecStop= for such a unit (systemd.service(5)). A oneshot unit depends on that command, so its
+        start is awaited instead, and the result is UNKNOWN if that outlasts the timeout.
         """
         try:
             async with asyncio.timeout(timeout_s):
-                await self._await_oneshot_start(unit, timeout_s / 2)
+                await self._await_oneshot_start(unit)
                 if await self._is_activating(unit):
                     self._interrupted.add(unit)
                 if unit not in self._interrupted:
@@ -233,16 +233,16 @@ class SystemdDriver:
     async def _is_activating(self, unit: str) -> bool:
         return bool(await self._read_property(unit, "ActiveState") == "activating")
 
-    async def _await_oneshot_start(self, unit: str, timeout_s: float) -> None:
+    async def _await_oneshot_start(self, unit: str) -> None:
         """Wait while a oneshot service starts. Signals do not reach what it sets up, such as containers."""
         if not unit.endswith(".service"):
             return
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s):
-                while await self._is_activating(unit):
-                    if await self._read_property(unit, "Type", "Service") != "oneshot":
-                        return
-                    await asyncio.sleep(PENDING_POLL_S)
+        while await self._is_activating(unit):
+            if await self._read_property(unit, "Type", "Service") != "oneshot":
+                return
+            if not await self._read_property(unit, "ExecStop", "Service"):
+                return
+            await asyncio.sleep(PENDING_POLL_S)
 
     async def _end_processes(self, unit: str, grace_s: float) -> None:
         """Stop a unit, and kill the processes that remain after `grace_s`, unless its stop commands are running.

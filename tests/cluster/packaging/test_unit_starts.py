@@ -57,11 +57,13 @@ runuser -u mysql mkfifo /var/lib/mysql/stall.so
 printf '[mariadbd]\nplugin-dir=/var/lib/mysql\nplugin-load=stall.so\n' >/etc/mysql/mariadb.conf.d/zz.cnf
 pg_createcluster "$(ls /usr/lib/postgresql)" stalled -d /var/lib/stalled -- --no-sync
 runuser -u postgres mkfifo /var/lib/stalled/backup_label
+"""
+INSTALL_COMPOSE = """
 cat >/etc/systemd/system/compose.service <<'EOF'
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=sh -c 'systemd-run --unit container tail -f /dev/null; sleep 15'
+ExecStart=sh -c 'systemd-run --unit container tail -f /dev/null; sleep 15; while test -e /run/slow; do sleep 1; done'
 ExecStop=systemctl stop container
 EOF
 systemctl daemon-reload
@@ -122,7 +124,7 @@ def test_recovery_ends_with_a_stop_but_outlasts_the_unit_timeout_and_a_restart(s
 def test_stop_ends_the_start_of_stock_databases_and_of_a_oneshot_unit(servers: list[Container]) -> None:
     node1, _ = servers
     for server in servers:
-        server.run(STALL_STARTS)
+        server.run(STALL_STARTS + INSTALL_COMPOSE)
     version = node1.run("ls /usr/lib/postgresql").strip()
     programs = {
         "systemd:mariadb": "mariadbd",
@@ -139,6 +141,23 @@ def test_stop_ends_the_start_of_stock_databases_and_of_a_oneshot_unit(servers: l
         events = node1.run("hbctl events --json")
         assert "start-failed" not in events and "stop-failed" not in events, resource
         node1.run("hbctl group remove main --yes")
+
+
+@pytest.mark.slow
+def test_stop_fails_while_a_oneshot_unit_keeps_starting(servers: list[Container]) -> None:
+    node1, node2 = servers
+    for server in servers:
+        server.run(INSTALL_COMPOSE)
+    node1.run("touch /run/slow")
+    node1.run(f"hbctl group add {VIP} systemd:compose --name main --exclusive true --prefer node1 --yes --no-wait")
+    until(lambda: node1.run("pgrep -x tail", check=False), TIMEOUT_S, 1)
+    node1.run("hbctl group move main node2 --yes --no-wait")
+    until(lambda: "stop-failed" in node1.run("hbctl events --json"), TIMEOUT_S, 3)
+    assert not node2.run("pgrep -x tail", check=False)
+
+    node1.run("rm /run/slow; hbctl group cleanup main --yes --no-wait")
+    until(lambda: node2.run("pgrep -x tail", check=False), TIMEOUT_S, 1)
+    assert not node1.run("pgrep -x tail", check=False)
 
 
 @pytest.mark.system
