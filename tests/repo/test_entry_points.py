@@ -127,6 +127,7 @@ def may_embed_imports(source: str) -> bool:
     return " import " in re.split("[\"']", code, maxsplit=1)[-1]
 
 
+@pytest.mark.system
 def test_imports_in_embedded_scripts_resolve() -> None:
     """Tests pass scripts to `python -c`. A stale import there would otherwise fail only in a slower tier."""
     statement = re.compile(rf"^ *(from (?:{'|'.join(PACKAGES)}|tests)[\w.]* import \w+(?:, \w+)*)", re.MULTILINE)

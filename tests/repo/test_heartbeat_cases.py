@@ -72,6 +72,7 @@ def test_all_sections_are_present_and_every_case_is_unique_and_tested() -> None:
     assert len({(case.section, case.title) for case in CASES}) == len(CASES)
 
 
+@pytest.mark.system
 def test_every_cited_test_is_collected_by_pytest() -> None:
     files = sorted({test.partition("::")[0] for case in CASES for test in case.tests})
     result = subprocess.run(

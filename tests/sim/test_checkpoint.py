@@ -59,6 +59,7 @@ def assert_replay_is_identical(run: Callable[[], object], path: Path) -> None:
     assert effect_counts["PublishReport"] and effect_counts["RunOperation"] and effect_counts["PersistState"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2))
 def test_two_node_run_replays_identically_from_checkpoints(seed: int, tmp_path: Path) -> None:
     assert_replay_is_identical(lambda: run_plan(draw_plan(seed)), tmp_path / "it.gz")

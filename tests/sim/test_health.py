@@ -80,6 +80,7 @@ def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
     assert [result.state for result in health_by_node(world)] == ["critical"] * 2
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
 def test_lost_owner_stays_lost_after_a_local_stall(nodes: int, witnesses: int) -> None:
     world = boot_cluster(build_cluster(nodes, witnesses=witnesses, exclusive_groups=1))

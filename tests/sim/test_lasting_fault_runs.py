@@ -18,6 +18,7 @@ def test_other_nodes_serve_although_the_fault_is_not_repaired() -> None:
     assert {seed: found[0] for seed in range(3) if (found := run_seed(seed, swarm=Swarm(seed)).violations)} == {}
 
 
+@pytest.mark.system
 def test_node_that_sends_only_arp_gives_way_after_a_restart_of_hbcored() -> None:
     config = replace(with_fence_devices(with_ping_node(build_cluster(2))), timing=PROFILES["vm"])
     world = SimWorld(config, MajorityChecker())

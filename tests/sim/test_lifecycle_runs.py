@@ -34,5 +34,6 @@ def test_cluster_converges_after_a_snapshot_has_erased_an_edit(seed: int) -> Non
     assert lifecycle_scenario.run_seed(seed).violations == []
 
 
+@pytest.mark.system
 def test_failed_probe_causes_no_stop_in_maintenance() -> None:
     assert lifecycle_scenario.run_seed(5612).violations == []

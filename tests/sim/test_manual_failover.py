@@ -355,6 +355,7 @@ def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage(
     assert sim.owners(WEB) == ["node2"]
 
 
+@pytest.mark.system
 def test_delay_expires_if_the_owner_is_heard_but_cannot_receive_an_override() -> None:
     sim = start_on_node2("three", WEB, 4 * SECOND)
     network = sim.world.network
@@ -366,6 +367,7 @@ def test_delay_expires_if_the_owner_is_heard_but_cannot_receive_an_override() ->
     assert sim.owners() == ["node1"]
 
 
+@pytest.mark.system
 def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed_start() -> None:
     sim = start_on_node2("three", DATABASE, MANUAL_TAKEOVER)
     owner = sim.node(2)
@@ -376,6 +378,7 @@ def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed
     assert sim.owners(DATABASE) == []
 
 
+@pytest.mark.system
 def test_owner_that_sends_only_arp_gives_way_once_the_takeover_is_approved() -> None:
     sim = MajoritySim(with_takeover_delay(with_ping_node(build_cluster(2)), MANUAL_TAKEOVER))
     sim.world.network.output_dropped.add(sim.node(1).index)

@@ -32,6 +32,7 @@ def test_generated_case_follows_its_previews(seed: int) -> None:
     assert case.counts["if-off"] == 1 and case.counts.total() > 2
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("has_device", FENCED_SUBSETS)
 def test_forecast_and_risks_agree_with_the_engine_on_fencing(has_device: tuple[bool, ...]) -> None:
     config = build_cluster(len(has_device), exclusive_groups=1)

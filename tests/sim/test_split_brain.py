@@ -204,6 +204,7 @@ def test_last_status_of_a_lost_node_does_not_make_it_the_survivor() -> None:
     assert options and {option.via_node for option in options} <= {"node2", "node3"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_no_confirmed_contradiction_remains_after_faults_are_repaired(seed: int) -> None:
     """Random runs of three or more nodes, with all kinds of faults."""

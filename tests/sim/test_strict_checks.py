@@ -126,6 +126,7 @@ def test_dropped_lease_is_reported_in_the_same_step(monkeypatch: pytest.MonkeyPa
 # -- L5 ----------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("disk_latency_ns", "seconds"), [(MS, 0.03), (100 * MS, 6)])
 def test_endless_state_writes(monkeypatch: pytest.MonkeyPatch, disk_latency_ns: int, seconds: float) -> None:
     world = start()

@@ -209,6 +209,7 @@ async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
         assert "zq" not in tui.text
 
 
+@pytest.mark.system
 async def test_added_resource_stays_selected_when_a_worker_repaints_during_the_page_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

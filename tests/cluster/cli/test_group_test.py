@@ -71,7 +71,7 @@ def list_untested(report: Any) -> list[str]:
     return [message["code"] for message in report["untested"]]
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_firewall_on_only_the_standby_fails_the_test_and_the_pin_survives(tmp_path: Path) -> None:
     with run_cluster(tmp_path, ["node1", "node2"]) as c:
         assert c.run("node2", "nft", FIREWALL).code == 0

@@ -78,6 +78,7 @@ def test_move_must_start_the_group_and_repeated_commands_change_nothing(c: Clust
     assert not any(code.startswith("asked-") for code in event_codes(c, "node2", after))
 
 
+@pytest.mark.slow
 def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) -> None:
     c.power_off("node1")
     until(lambda: c.hbctl("node2", "fence", "confirm", "node1").code == 0)

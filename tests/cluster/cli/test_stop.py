@@ -97,6 +97,7 @@ def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
         assert (again.code, json.loads(again.out)["changed"]) == (0, False)
 
 
+@pytest.mark.slow
 def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
     with running_cluster(THREE[:2], resource="only-node1") as c:
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] in ("stopped", "failed")

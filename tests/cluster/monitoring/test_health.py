@@ -70,6 +70,7 @@ def disk_alarms(c: Cluster, node: str) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_read_only_disk_is_reported_everywhere_and_full_disks_still_vote(c: Cluster) -> None:
     links = [(link["name"], link["peer"], link["state"]) for link in c.status("node1")["links"]]
     assert links == [("eth0#2", "node2", "up"), ("eth0#3", "node3", "up")]

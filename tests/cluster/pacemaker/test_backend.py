@@ -74,6 +74,7 @@ def test_all_nodes_report_the_same_event_identities(c: Cluster) -> None:
     until(lambda: len(views := {operations(node) for node in NODES}) == 1 and views != {frozenset()}, START_TIMEOUT_S)
 
 
+@pytest.mark.slow
 def test_move_creates_a_lasting_pin_that_clear_removes(c: Cluster) -> None:
     """ClusterLabs/pcs#697: a move silently left a permanent constraint behind. The status must show it."""
     target = next(node for node in NODES if node != website_owner(c))
@@ -284,6 +285,7 @@ def test_shell_metacharacters_in_the_cib_are_not_evaluated(c: Cluster) -> None:
     assert c.run("node1", "ls", "/run/odd").code
 
 
+@pytest.mark.slow
 def test_minority_partition_reports_loss_of_quorum(c: Cluster) -> None:
     """ClusterLabs/hawk#194: each partition showed a different state, with no warning about the split."""
     fencing = "crm_attribute", "--type", "crm_config", "--name", "stonith-enabled", "--update"
@@ -358,6 +360,7 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
 
 
+@pytest.mark.slow
 def test_link_state_shows_a_lost_node_before_pacemaker_does(c: Cluster) -> None:
     victim = next(node for node in ("node2", "node3") if node != website_owner(c))
     survivors = [node for node in NODES if node != victim]

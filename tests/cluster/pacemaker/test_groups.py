@@ -170,6 +170,7 @@ def test_dropping_a_resource_restarts_only_what_the_review_lists(c: Cluster) -> 
     assert c.hbctl("node1", "group", "remove", "two", "--yes").code == 0
 
 
+@pytest.mark.slow
 def test_clone_is_stopped_before_it_is_deleted(c: Cluster) -> None:
     clone = '<clone id="many"><primitive id="one" class="ocf" provider="heartbeat" type="Dummy"/></clone>'
     assert c.run("node1", "cibadmin", "--create", "--scope", "resources", "--xml-text", clone).code == 0
@@ -234,6 +235,7 @@ def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "remove", "later", "--yes").code == 0
 
 
+@pytest.mark.slow
 def test_unmanaged_group_is_neither_restarted_nor_deleted(c: Cluster) -> None:
     """After a deletion, its resources would keep running, unknown to the cluster."""
     assert c.hbctl("node1", "maintenance", "on", "--group", "website", "--yes", "--wait").code == 0

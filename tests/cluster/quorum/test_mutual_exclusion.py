@@ -90,7 +90,7 @@ def test_server_that_boots_without_an_agent_does_not_block_the_other_nodes(c: Cl
     assert "why-script-missing-here" in alarms(c, "node3")
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_database_found_at_boot_stops_before_moving_and_a_later_edit_applies(c: Cluster) -> None:
     start_at_boot(c, "node2", "db")
     c.start()

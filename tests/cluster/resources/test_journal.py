@@ -33,6 +33,7 @@ def list_messages(logs: Any, node: str) -> list[str]:
     return [entry["text"] for item in logs["journals"] if item["node"] == node for entry in item["entries"]]
 
 
+@pytest.mark.slow
 def test_journal_is_followed_to_the_node_that_takes_over(admin: Workstation) -> None:
     node1, node2 = servers = [admin.add_server(), admin.add_server()]
     for server in servers:

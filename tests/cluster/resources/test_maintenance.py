@@ -44,6 +44,7 @@ def shell(c: Cluster, command: str) -> str:
     return result.out
 
 
+@pytest.mark.slow
 def test_apache_is_upgraded_and_hbcored_restarted_while_the_address_answers(tmp_path: Path) -> None:
     config = write_setup_config(SETUPS["a"], tmp_path)
     write_file(

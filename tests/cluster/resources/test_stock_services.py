@@ -17,6 +17,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.slow
 def test_mount_over_running_and_enabled_mariadb_loses_no_row(tmp_path: Path) -> None:
     with run_stock_cluster(tmp_path, [MARIADB]) as cluster:
         cluster.run_scenario(add_groups)

@@ -71,7 +71,7 @@ def wait_for_checked_site(c: Cluster, address: str = VIP) -> None:
     until(lambda: "passing" in [check["state"] for node in HOST for check in c.status(node)["checks"]], 60)
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_checked_web_site_takes_at_most_eight_keys_and_one_undo(tmp_path: Path) -> None:
     keys = ["a", *group_form.list_keys("web", VIP), "y"]
     assert len(keys) - len(VIP) <= 8

@@ -9,6 +9,8 @@ import os
 import signal
 from pathlib import Path
 
+import pytest
+
 from tests.support.daemon.real_node import START_TIMEOUT_S, running_node
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
@@ -17,6 +19,7 @@ DECOY_SOURCE = "open({mark!r}, 'a').write(__name__ + '\\n')\n"
 MODULES = ("signal.py", "socket.py", "msgspec.py", "asyncio/__init__.py", "hbcore/__init__.py")
 
 
+@pytest.mark.system
 @in_namespace
 def test_no_process_imports_from_the_working_directory() -> None:
     """This covers pulse, its daemon, a successor, and the daemon that replaces a killed pulse."""

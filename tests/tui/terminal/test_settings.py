@@ -57,6 +57,7 @@ def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
         assert text in error
 
 
+@pytest.mark.slow
 @pytest.mark.needs("tmux", "timeout")
 def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None:
     with fake_node() as (socket, _):

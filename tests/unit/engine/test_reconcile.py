@@ -720,6 +720,7 @@ def start_named(nodes: int, layout: str, delay_ns: int = 0) -> Cluster:
     return c
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 @pytest.mark.parametrize("is_late", [False, True])
 def test_stop_stays_with_its_group_when_addresses_are_exchanged(nodes: int, is_late: bool) -> None:
@@ -733,6 +734,7 @@ def test_stop_stays_with_its_group_when_addresses_are_exchanged(nodes: int, is_l
     assert len(c.hosts("db")) == 1
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_node_that_was_away_does_not_stop_the_successor_of_a_deleted_group(nodes: int) -> None:
     c = start_named(nodes, "ip db | ip2 web")

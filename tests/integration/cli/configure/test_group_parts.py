@@ -135,6 +135,7 @@ def test_repeated_drop_does_not_remove_a_second_instance(place: Path) -> None:
     assert load_group(place, 0).resources[-1].args == ("x=1",)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("check", ["http=http://{}/health", "http=https://{}:8443/", "tcp={}:80"])
 def test_address_is_changed_only_together_with_its_check(place: Path, check: str) -> None:
     old, new = "192.168.100.110", "192.168.100.111"

@@ -52,6 +52,7 @@ def test_old_director_runs_until_no_definition_has_it() -> None:
         asyncio.run(replace_director(Path(name)))
 
 
+@pytest.mark.system
 @in_namespace
 def test_hang_timeout_applies_only_after_the_first_reply() -> None:
     async def start_director(directory: Path) -> None:

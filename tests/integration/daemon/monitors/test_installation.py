@@ -18,6 +18,7 @@ from tests.support.paths import ROOT
 REAL_PYTHON = os.path.realpath(sys.executable)
 
 
+@pytest.mark.system
 async def test_working_installation_has_no_import_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     assert await check_imports() == ""

@@ -414,6 +414,7 @@ def test_titles_fit_with_long_names(language: str) -> None:
             assert display_width(format_message(code, **args)) <= MAX_TITLE_CELLS, code
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_standby_that_keeps_a_group_down_is_lifted_first(nodes: int) -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))
@@ -462,6 +463,7 @@ def list_reason_codes(machine: SimMachine) -> list[str]:
     return [reason.code for reason in status.groups[0].reasons]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("witnesses", [0, 1])
 def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
     config = build_cluster(2 + witnesses, witnesses=witnesses, exclusive_groups=1)
@@ -539,6 +541,7 @@ def test_pin_does_not_keep_a_group_down() -> None:
     assert [item.state for item in cluster.list_incidents(0)] == ["warning"]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_peer_that_left_after_a_failed_stop_is_no_network_fault(nodes: int) -> None:
     cluster = boot_cluster(with_ping_node(build_cluster(nodes, exclusive_groups=1)))

@@ -98,6 +98,7 @@ class Recovery(MajorityChecker):
 start_recovery = cached_state(Recovery)
 
 
+@pytest.mark.system
 @both_modes
 @both_stages
 def test_long_start_survives_restarts_and_raises_an_alarm_after_a_minute(stage: str, nodes: int) -> None:

@@ -75,7 +75,7 @@ def test_partitioned_pair_fences_only_one_node() -> None:
     assert (fence_count(sim), sim.node(1).powered, sim.node(2).powered) == (1, True, False)
 
 
-@pytest.mark.system
+@pytest.mark.slow
 @pytest.mark.parametrize(("reloads", "interval_s"), [((1,), 0), ((2,), 0), ((1, 2), 0), ((2, 1), 10)])
 @pytest.mark.parametrize("groups", [1, 2])
 def test_reloads_during_a_partition_never_make_a_pair_fence_each_other(

@@ -129,6 +129,7 @@ def test_move_is_admitted_only_once_the_groups_have_stopped_and_cannot_start(siz
     assert c.state.pinned_node("ip0") == ""
 
 
+@pytest.mark.system
 @sizes
 @pytest.mark.parametrize("layout", ["ip2 db::a | ip1 db::b", "ip1 db::a | ip0 db::b"])
 @pytest.mark.parametrize("is_owner_lost", [False, True])
@@ -148,6 +149,7 @@ def test_group_with_manual_failover_keeps_its_node(size: int, layout: str, is_ow
     assert (c.hosts("db::a"), c.hosts("db::b")) == ([] if is_owner_lost else ["node2"], ["node1"])
 
 
+@pytest.mark.system
 @sizes
 @pytest.mark.parametrize("failing", [("start",), ("start", "stop", "status")])
 def test_broken_service_that_made_the_group_exclusive_can_be_removed(size: int, failing: tuple[str, ...]) -> None:
@@ -188,6 +190,7 @@ def test_standby_that_loads_a_version_first_does_not_take_the_group(size: int, o
     assert c.state.groups[config.groups[-1].name].ownership.epoch == epoch, "no other node has owned it in between"
 
 
+@pytest.mark.system
 def test_failed_stop_refuses_the_move() -> None:
     c = Cluster(2, "ip0 db::a")
     c.move_to_second()
