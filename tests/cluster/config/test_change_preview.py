@@ -95,6 +95,7 @@ def test_preview_lists_the_switchover_and_the_other_group_is_adopted_silently(c:
     assert read_addresses(c, "node1")[VIP] == (24, "eth0:0")
 
 
+@pytest.mark.slow
 def test_labeled_address_moves_with_its_label_and_its_uptime_restarts(c: Cluster) -> None:
     since = find_group(c, "node1", VIP)["since"]
     for source, target in (("node1", "node3"), ("node3", "node1")):

@@ -137,7 +137,7 @@ def test_node_that_was_down_replays_a_link_that_the_digest_does_not_cover() -> N
         assert (c.directory("node3", "config") / "ha.cf").read_text().startswith("# node3\n")
 
 
-@pytest.mark.system
+@pytest.mark.slow
 def test_setting_reaches_each_nodes_own_file_and_a_silent_ping_node_is_refused() -> None:
     with run_cluster(2) as c:
         before = read_files(c, NODES[:2])

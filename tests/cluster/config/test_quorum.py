@@ -39,6 +39,7 @@ def assert_refused(c: Cluster, code: str, verb: str, address: str) -> None:
     assert haresources.read_text() == before
 
 
+@pytest.mark.slow
 def test_majority_accepts_a_change_and_minority_refuses_it() -> None:
     with Cluster(nodes=NODES[:3]) as c:
         start(c, NODES[:3])

@@ -113,6 +113,7 @@ def bare(request: pytest.FixtureRequest) -> Iterator[tuple[Cluster, str]]:
         yield c, request.param
 
 
+@pytest.mark.slow
 def test_real_server_setup_is_silent_idempotent_persistent_and_reversible(bare: tuple[Cluster, str]) -> None:
     c, ip = bare
     before = host_state(c)
@@ -262,6 +263,7 @@ def test_real_server_takes_over_from_a_frozen_owner(both: tuple[Cluster, str]) -
     assert interfaces_with(c, "node2", ip) == {"lo"}
 
 
+@pytest.mark.slow
 def test_foreign_real_server_that_answers_arp_is_reported_with_the_fix(both: tuple[Cluster, str]) -> None:
     c, ip = both
     after, director = last_event_id(c, "node1"), ip == VIP

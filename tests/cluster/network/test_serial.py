@@ -90,6 +90,7 @@ def test_serial_link_prevents_failover_when_network_heartbeats_are_cut(c: Cluste
         assert alarms(c, node).keys() == {"alarm-link"}, "expected only the alarm for the failed link"
 
 
+@pytest.mark.slow
 def test_serial_link_prevents_failover_when_both_nodes_are_unplugged(c: Cluster) -> None:
     """Neither node reaches the ping node. The group must not move, during the fault or after it."""
     after = {node: last_event_id(c, node) for node in HOST}
