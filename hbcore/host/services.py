@@ -21,6 +21,7 @@ from msgspec import Struct
 from hbcore.host.procfs import ROOT
 
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
+POSTGRESQL_CONFIG_DIR = Path("/etc/postgresql")
 MAX_START_CONF_BYTES = 1 << 16  # it has one word and a few comments
 _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
@@ -91,15 +92,20 @@ def disable_unit(name: str) -> None:
     if is_enabled_at_boot(name):
         _run_systemctl("disable", "--no-reload", "--", name)
     if instance := _POSTGRESQL_INSTANCE.fullmatch(name):
-        _set_manual_start(Path("/etc/postgresql", instance["version"], instance["cluster"], "start.conf"))
+        _set_manual_start(Path(POSTGRESQL_CONFIG_DIR, instance["version"], instance["cluster"], "start.conf"))
 
 
 def _set_manual_start(path: Path) -> None:
     """Keep Debian's postgresql.service from starting an instance, which it does even if that is disabled.
 
-    See pg_createcluster(1). The directory belongs to the database's user, so links are not followed.
+    See pg_createcluster(1). The database's user owns /etc/postgresql, and can replace its directories with links.
+    Raises OSError if those lead to another user's file, or if the file itself is a link.
     """
-    with contextlib.suppress(FileNotFoundError), open(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b") as file:
+    flags = os.O_RDWR | os.O_NOFOLLOW | os.O_NONBLOCK
+    with contextlib.suppress(FileNotFoundError), open(os.open(path, flags), "r+b") as file:
+        is_linked = Path(f"/proc/self/fd/{file.fileno()}").readlink() != path
+        if is_linked and os.fstat(file.fileno()).st_uid != POSTGRESQL_CONFIG_DIR.stat().st_uid:
+            raise OSError(errno.EPERM, "is linked to a file of another user", str(path))
         text = file.read(MAX_START_CONF_BYTES)
         file.seek(0)
         file.write(re.sub(rb"(?m)^([ \t]*)auto\b", rb"\1manual", text))
