@@ -30,7 +30,7 @@ MESSAGES: dict[str, str] = {
     "makes a partition less likely",
     "risk-fix-hung-node": "add a fence device for each node with `hbctl fence add`",
     "risk-fix-paused-vm": "shut a virtual machine down instead of pausing it. Fence devices remove this risk for "
-    "exclusive groups; physical machines do not have it",
+    "exclusive groups, unless the machine is suspended to disk; physical machines do not have it",
     "risk-fix-no-guard": "remove `guard: off` from hbcore.yaml, or load nftables with `modprobe nf_tables`",
     "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
     "configuration. Remove any `stale_data: allow` from hbcore.yaml",
