@@ -137,9 +137,19 @@ def handle_unit_stop() -> None:
     Raises:
         ControlError: See `hot_restart`.
     """
+    if not _has_job("restart"):
+        return
+    runtime = get_runtime_dir()
+    hot_restart(runtime, by_systemd=True)
+    if _has_job("stop"):  # it has replaced the restart, and systemd does not know the successor
+        instance_lock.signal_holder(runtime, signal.SIGTERM)
+        while instance_lock.find_holder(runtime):  # limited by TimeoutStopSec=
+            time.sleep(POLL_INTERVAL_S)
+
+
+def _has_job(job_type: str) -> bool:
     jobs = run_command("systemctl", "list-jobs", "--no-legend", "--full", UNIT_NAME)
-    if any(line.split()[1:3] == [UNIT_NAME, "restart"] for line in jobs.splitlines()):
-        hot_restart(get_runtime_dir(), by_systemd=True)
+    return any(line.split()[1:3] == [UNIT_NAME, job_type] for line in jobs.splitlines())
 
 
 # -- Hot restart -------------------------------------------------------------------------------------------------------

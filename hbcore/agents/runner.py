@@ -265,6 +265,8 @@ class ResourceRunner:
                     self._confirmed_services.discard(resource.service_id)
                 deadline_ns = self._now_ns() + request.timeout_ns
                 result, script_result = await self._run_agent(agent, request)
+                if operation == "stop" and script_result is not None and result[0] is not OperationOutcome.UNKNOWN:
+                    result = await self._resume_canceled_stop(agent, request, deadline_ns) or result
                 if result[0] in RUNNING_OUTCOMES and (failure := await self._detect_dead_service(agent, request)):
                     result, script_result = failure
                 elif operation == "stop" and result[0] is OperationOutcome.OK and request.is_exclusive:
@@ -524,6 +526,19 @@ class ResourceRunner:
     def _find_own_unit(self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation) -> str:
         """Return the unit that runs exactly this resource, or "". A script's arguments may select one instance."""
         return find_unit_name(agent) if self._has_systemd and not request.resource.args else ""
+
+    async def _resume_canceled_stop(
+        self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation, deadline_ns: int
+    ) -> OperationResult | None:
+        """Finish the stop of an init script's unit, or return None if none is in progress.
+
+        The script returns early if somebody's start replaces the job that it has queued.
+        """
+        unit = self._find_own_unit(agent, request)
+        timeout_s = (deadline_ns - self._now_ns()) / 1e9
+        if not unit or not await self._get_systemd().is_stopping(unit, timeout_s):
+            return None
+        return await self._get_systemd().run(unit, "stop", timeout_s, is_exclusive=request.is_exclusive)
 
     async def _detect_ignored_stop(
         self, agent: ResolvedAgent | MissingAgent, request: effects.RunOperation

@@ -181,6 +181,13 @@ class SystemdDriver:
             return exit_status.classify_unit_state(active_state) is OperationOutcome.RUNNING
         return False
 
+    async def is_stopping(self, unit: str, timeout_s: float) -> bool:
+        """True if systemd says that the unit is being stopped."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                return bool(await self._read_property(unit, "ActiveState") == "deactivating")
+        return False
+
     async def is_loaded(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit exists and is usable. During a reload, it answers only afterward."""
         with contextlib.suppress(DBusError, OSError, EOFError):
@@ -345,13 +352,19 @@ class SystemdDriver:
         return sorted(pid for _, pid, _ in processes)
 
     async def _run_job(self, method: str, unit: str, operation: str) -> UnitResult:
-        """Queue a job, replacing any conflicting one, and wait for it to finish."""
+        """Queue a job, replacing any conflicting one, and wait for it to finish.
+
+        A stop is queued again if somebody's start replaces it. The unit keeps stopping then, so nothing has failed.
+        """
         mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
         queued_at = time.time()
         request = Message(SYSTEMD_NAME, MANAGER_PATH, MANAGER_INTERFACE, method, signature="ss", body=[unit, mode])
         watcher = asyncio.create_task(self._prevent_deadlock(method, unit))
         try:
-            result = await run_request(self._socket_path, lambda connection: connection.run_job(request))
+            while True:
+                result = await run_request(self._socket_path, lambda connection: connection.run_job(request))
+                if result != "canceled" or operation != "stop":
+                    break
         finally:
             watcher.cancel()
         args = {"unit": unit, "operation": operation, "result": result}

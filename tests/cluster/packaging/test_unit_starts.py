@@ -68,6 +68,14 @@ ExecStop=systemctl stop container
 EOF
 systemctl daemon-reload
 """
+INSTALL_SLOW_STOP = r"""set -e
+install /dev/stdin /etc/init.d/db <<'EOF'
+#!/bin/sh
+. /lib/lsb/init-functions
+EOF
+echo "ExecStop=sh -c 'while test -e /run/slow; do sleep 0.2; done'" >>/etc/systemd/system/db.service
+systemctl daemon-reload
+"""
 TIMEOUT_S = 120
 
 
@@ -158,6 +166,33 @@ def test_stop_fails_while_a_oneshot_unit_keeps_starting(servers: list[Container]
     node1.run("rm /run/slow; hbctl group cleanup main --yes --no-wait")
     until(lambda: node2.run("pgrep -x tail", check=False), TIMEOUT_S, 1)
     assert not node1.run("pgrep -x tail", check=False)
+
+
+@pytest.mark.slow
+def test_start_by_hand_does_not_fail_a_stop_in_progress(servers: list[Container]) -> None:
+    node1, _ = servers
+    for server in servers:
+        server.run(INSTALL_SLOW_STOP)
+    for resource in ("systemd:db", "db"):
+        node1.run(f"hbctl group add {VIP} {resource} --name main --exclusive true --prefer node1 --yes")
+        node1.run("touch /run/slow; hbctl group stop main --yes --no-wait")
+        until(lambda: node1.run("systemctl show -P ActiveState db").strip() == "deactivating", TIMEOUT_S)
+        node1.run("systemctl restart --no-block db; sleep 3; rm /run/slow")
+        node1.run("hbctl group remove main --yes")
+        assert "stop-failed" not in node1.run("hbctl events --json"), resource
+        assert node1.execute("systemctl is-active db").returncode != 0, resource
+
+
+@pytest.mark.slow
+def test_stop_that_replaces_a_restart_ends_hbcored(servers: list[Container]) -> None:
+    node1, node2 = servers
+    node1.run(f"hbctl group add {VIP} systemd:db --name main --prefer node1 --yes")
+    await_successor = 'until [ "$(pgrep -c hbcored)" -gt "$count" ]; do sleep 0.02; done'
+    node1.run(
+        f"count=$(pgrep -c hbcored); systemctl restart --no-block hbcored; {await_successor}; systemctl stop hbcored"
+    )
+    until(lambda: not node1.run("pgrep hbcored", check=False))
+    until(lambda: node2.execute("systemctl is-active db").returncode == 0, TIMEOUT_S, 1)
 
 
 @pytest.mark.system
