@@ -31,7 +31,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     if refusal := _check_scope(state, command) or _check_cluster(state, command, now_ns):
         return refusal
     steps, overrides, awaited = [], [], set[str]()
-    for group in _include_primaries(state, _select_groups(state, command)):
+    for group in dependents.include_related(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
         states = state.live_run_states(group, now_ns)
         if (current is not None and not current.ending) or (
@@ -141,13 +141,8 @@ def _select_groups(state: EngineState, command: Command) -> list[Group]:
     return [group for name, group in state.groups.items() if command.group in ("", name)]
 
 
-def _include_primaries(state: EngineState, groups: list[Group]) -> list[Group]:
-    names = {other.name for group in groups for other in (group, *dependents.list_primaries(state, group))}
-    return [group for name, group in state.groups.items() if name in names]
-
-
 def _select_ending(state: EngineState, command: Command) -> dict[str, MaintenanceOverride]:
-    """Return the overrides that the command ends, by group. A primary stays frozen for its node or other dependents."""
+    """Return the overrides that the command ends, by group. A related group stays frozen only for its node."""
     ending = {}
     for group in _select_groups(state, command):
         current = state.maintenance_of(group.name)
@@ -155,11 +150,10 @@ def _select_ending(state: EngineState, command: Command) -> dict[str, Maintenanc
             ending[group.name] = current
     if command.group not in ending:
         return ending
-    for primary in dependents.list_primaries(state, state.groups[command.group]):
-        current = state.maintenance_of(primary.name)
-        if current is None or state.is_in_maintenance(current.owner) or _find_frozen_dependent(state, primary, ending):
-            break
-        ending[primary.name] = current
+    for related in dependents.include_related(state, [state.groups[command.group]]):
+        current = state.maintenance_of(related.name)
+        if current is not None and not state.is_in_maintenance(current.owner):
+            ending[related.name] = current
     return ending
 
 

@@ -318,12 +318,11 @@ def test_primary_stays_while_a_manual_dependent_retries_after_a_blackout(sim: Ch
     assert sim.run(15)[3:] == starts("node2")
 
 
-def test_maintenance_of_a_dependent_includes_its_primaries(sim: Chain) -> None:
-    sim.command(CommandVerb.MAINTENANCE_ON, APP)
+def test_maintenance_includes_primaries_and_dependents(sim: Chain) -> None:
+    sim.command(CommandVerb.MAINTENANCE_ON, DB)
     assert sim.run(5) == []
     assert sim.list_frozen() == [DISK, DB, APP]
-    assert sim.owner.run_command("maintenance-off", "", DISK) == "maintenance-of-dependent"
-    sim.command(CommandVerb.MAINTENANCE_OFF, APP)
+    sim.command(CommandVerb.MAINTENANCE_OFF, DB)
     assert sim.run(10) == []
     assert sim.list_frozen() == []
 
@@ -333,9 +332,8 @@ def test_dependent_does_not_restart_on_storage_that_was_unmounted_in_maintenance
     sim.command(CommandVerb.MAINTENANCE_ON, DISK)
     sim.run(5)
     sim.owner.kernel.services.discard((DISK, "disk"))
-    assert sim.run(7) == []
     sim.owner.kernel.services.discard((APP, "app"))
-    assert sim.run(5) == []
+    assert sim.run(12) == []
     sim.command(CommandVerb.MAINTENANCE_OFF, DISK)
     assert sim.run() == ["-db@node1", *starts("node1")]
 
