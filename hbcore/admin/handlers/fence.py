@@ -138,6 +138,11 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     entries: list[Entry] = yaml_edit.list_items(editor.yaml, path)
     existing = [device for entry in entries for device in _list_members(entry)]
     device = _build_device(request, editor, existing)
+    # One of two outlets would report success with the node still on.
+    if request.replace and any(TOGETHER in entry for entry in entries):
+        raise ControlError("fence-replace-together", node=node)
+    if request.together and len(existing) > 1 and device in entries:
+        raise ControlError("fence-device-used-alone", node=node)
     if entries == [device] or (device in existing and not request.replace):
         return _plan_with_protection(editor)
     fence_metadata.require_valid_device(node, device)

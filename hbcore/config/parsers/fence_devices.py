@@ -16,6 +16,7 @@ options are not interpreted, except those for shared disks and fabric fencing.
 from __future__ import annotations
 
 import hashlib
+import itertools
 import re
 
 import yaml
@@ -62,9 +63,10 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
     """Return the fence devices, given the entries of the `fencing` section by node, and report invalid ones."""
     devices = []
     for node, value in nodes.items():
+        batch_numbers = itertools.count(1)
         for entry in value.value if isinstance(value, yaml.SequenceNode) else [value]:
             members = _get_batch_members(entry)
-            batch = get_line(entry) if members else 0
+            batch = next(batch_numbers) if members else 0
             devices += [
                 device
                 for member in members or [entry]

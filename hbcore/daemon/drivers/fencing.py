@@ -270,11 +270,7 @@ def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> 
 
 def prepare_devices(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
     """Return the devices for a `Fencer`, without line numbers, so that moving one in its file changes nothing."""
-    prepared = []
-    for device in resolve_secret_paths(devices, config_dir):
-        batches = sorted({0, *(other.batch for other in devices if other.node == device.node)})
-        prepared.append(replace(device, batch=batches.index(device.batch), location=SourceLocation("")))
-    return tuple(prepared)
+    return tuple(replace(device, location=SourceLocation("")) for device in resolve_secret_paths(devices, config_dir))
 
 
 def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:

@@ -59,6 +59,10 @@ MESSAGES: dict[str, str] = {
     # Refusals
     "fence-device-exists": "{node} already has a fence device ({agent}) with other settings. Add --replace to replace "
     "it, --fallback to try the new one if it fails, or --together if both must switch off.",
+    "fence-replace-together": "{node} has devices that must switch off together, and --replace would leave only one. "
+    "Change them with `hbctl config edit`.",
+    "fence-device-used-alone": "{node} already has this device, but uses it alone. Remove it with `hbctl fence remove` "
+    "first, and then add it with --together.",
     "fence-agent-invalid": "That is not a fence agent. Use a name such as {example}.",
     "fence-storage-in-use": "{owner} runs {group}, and would lose write access to the disks once {node} reserves them. "
     "Stop the group or move it to {node}, or add the device for {owner} first.",

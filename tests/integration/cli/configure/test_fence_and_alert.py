@@ -119,6 +119,17 @@ def test_fallback_and_redundant_supplies_keep_their_order(place: Path) -> None:
     assert list_levels(place) == [(1, "a")]
 
 
+@pytest.mark.system
+def test_redundant_supplies_are_neither_split_nor_merged(place: Path) -> None:
+    add = "fence add node2 fence_wti"
+    for words in ("ip=a", "ip=b --together", "ip=c --fallback"):
+        change(place, f"{add} {words}")
+    assert hbctl(place, f"{add} ip=a timeout=30 --replace")[1]["error"]["code"] == "fence-replace-together"
+    assert hbctl(place, f"{add} ip=c --together")[1]["error"]["code"] == "fence-device-used-alone"
+    change(place, f"{add} ip=d --together")
+    assert list_levels(place) == [(1, "a"), (1, "b"), (2, "c"), (2, "d")]
+
+
 def test_new_password_makes_the_daemons_reload(place: Path) -> None:
     digests = set()
     for password in ("old", "new"):

@@ -144,12 +144,12 @@ async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
     write_agent(bin, off='until [ -e "$0.go" ]; do sleep 0.01; done')
     results: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
-    old = FenceDevice("node1", "fence_a", (("port", "1"),), batch=3)
+    old = FenceDevice("node1", "fence_a", (("port", "1"),))
     fencer = fencing.Fencer(fencing.prepare_devices((old,), bin), lambda *events: results.extend(events), jobs.append)
     fencer.fence(FenceNode("node1", 7))
     attempt = asyncio.create_task(jobs[0])
     await async_until((bin / "fence_a.log").exists)
-    new = replace(old, options=(("port", port),), batch=4, location=SourceLocation("hbcore.yaml", 4))
+    new = replace(old, options=(("port", port),), location=SourceLocation("hbcore.yaml", 4))
     fencer.set_devices(fencing.prepare_devices((new,), bin))
     (bin / "fence_a.go").touch()
     await attempt
