@@ -272,6 +272,7 @@ def install_with_uv(lock: str, env: dict[str, str]) -> bool:
     if config.returncode or uv_env is None:
         return False
     with tempfile.TemporaryDirectory(dir=VENV) as directory:  # /tmp may be mounted noexec
+        uv_env["TMPDIR"] = directory  # uv leaves world-writable lock files there
         fetch_uv = [*PIP_INSTALL, "--only-binary=:all:", f"--target={directory}"]
         uv = [f"{directory}/bin/uv", "--no-config", f"--cache-dir={directory}/cache", "pip"]
         commands = (
@@ -281,6 +282,7 @@ def install_with_uv(lock: str, env: dict[str, str]) -> bool:
             [*uv, "check"],
         )
         if all(try_step(command, uv_env).succeeded for command in commands):
+            (VENV / ".lock").unlink(missing_ok=True)
             return True
     print("hbtui set-up: uv is unavailable or has failed; using pip", flush=True)
     return False

@@ -632,7 +632,8 @@ class ResourceRunner:
             pid_dir = self._get_long_start_dir(request)
             self._long_start_runs[pid_dir] = run
             with contextlib.suppress(OSError):  # a full disk must not prevent the start
-                pid_dir.mkdir(mode=0o700, parents=True)
+                pid_dir.parent.mkdir(mode=0o700, exist_ok=True)  # the names are digests of parameters
+                pid_dir.mkdir(mode=0o700)
         try:
             output_path = output.build_path(self._output_dir, resource.instance_name)
             result = await run.execute(timeout_ns, output_path, pid_dir, (operation, *key))
