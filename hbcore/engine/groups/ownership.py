@@ -74,6 +74,7 @@ class Ownership(Struct):
     def lose(self, epoch: int) -> None:
         """Give up ownership and set the local epoch (ownership counter) to `epoch`, normally the new owner's."""
         self.assigned = self.confirmed = self.inheritable = False
+        self.contested = False  # only an owner sees the end of a contest
         self.epoch = epoch
 
     def release(self, known_epoch: int, persist_seq: int, now_ns: int) -> None:

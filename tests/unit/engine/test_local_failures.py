@@ -226,6 +226,14 @@ def test_dual_ownership_is_logged_when_it_begins_and_ends() -> None:
     assert codes == [["both-hold"], [], ["contest-over"], []] and node.group.is_owner
 
 
+def test_dual_ownership_ends_if_this_node_gives_up_the_group() -> None:
+    node = owner_node()
+    step_and_collect_log(node, node.heartbeat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED))
+    was_contested = node.group.ownership.contested
+    step_and_collect_log(node, node.heartbeat(OwnershipState.HOLDS, 99, state=GroupRunState.STARTED))
+    assert was_contested and not node.group.ownership.contested
+
+
 def test_unknown_status_is_logged_with_the_resource_and_detail() -> None:
     node = SingleNode(slow=True)
     (first, *_) = step_and_collect_log(node, OperationFinished(1, OperationOutcome.UNKNOWN, "no answer"))
