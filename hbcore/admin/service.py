@@ -101,6 +101,11 @@ def can_add_alias() -> bool:
     return not has_systemd() or read_unit_property("ActiveState") in ("inactive", "failed")
 
 
+def is_stopping() -> bool:
+    """True if systemd is stopping the unit. A start then waits for that."""
+    return has_systemd() and _has_job("stop")
+
+
 def check_unit() -> None:
     """Raise ControlError unless this process can enable and start hbcored's unit."""
     if not has_systemd():

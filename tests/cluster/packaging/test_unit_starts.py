@@ -184,6 +184,19 @@ def test_start_by_hand_does_not_fail_a_stop_in_progress(servers: list[Container]
 
 
 @pytest.mark.slow
+def test_start_of_hbcored_waits_for_its_stop(servers: list[Container]) -> None:
+    node1, _ = servers
+    node1.run(INSTALL_SLOW_STOP)
+    node1.run(f"hbctl group add {VIP} systemd:db --name main --prefer node1 --yes")
+    pid = read_pid(node1)
+    node1.run(
+        "touch /run/slow; systemctl stop --no-block hbcored; (sleep 10; rm /run/slow) & hbctl cluster start; wait"
+    )
+    assert node1.run("systemctl is-active hbcored").strip() == "active"
+    assert read_pid(node1) != pid
+
+
+@pytest.mark.slow
 def test_stop_that_replaces_a_restart_ends_hbcored(servers: list[Container]) -> None:
     node1, node2 = servers
     node1.run(f"hbctl group add {VIP} systemd:db --name main --prefer node1 --yes")
