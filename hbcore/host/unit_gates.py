@@ -15,7 +15,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.host.procfs import list_directory, read_text
-from hbcore.host.services import SystemdUnit, disable_unit, reload_systemd
+from hbcore.host.services import SystemdUnit, disable_unit, has_systemd, query_units, reload_systemd
 from hbcore.host.storage import atomic_file
 from hbcore.paths import DEFAULT_RUNTIME_DIR
 
@@ -26,7 +26,7 @@ PERMIT_DIR = Path(DEFAULT_RUNTIME_DIR, "permits")
 RELOAD_MARKER = Path(DEFAULT_RUNTIME_DIR, "gates-changed")  # exists until systemd has loaded a change
 
 _GATE_HEADER = "# Written by hbcored: only the cluster may start this unit. To start it by hand, use maintenance."
-_FSTAB_HEADER = "# Written by hbcored: systemd must not check or mount a disk that another node may be using."
+_SKIP_HEADER = "# Written by hbcored: systemd must not check or mount a disk that another node may be using."
 _MOUNTS_HEADER = "# Keeps this unit from starting without its data. Delete this file if the data has moved."
 _MOUNT_ASSERTION = "AssertPathIsMountPoint="
 _MOUNT_CONDITION = "ConditionPathIsMountPoint="
@@ -46,7 +46,7 @@ def render_gate(unit: str, gate: UnitGate) -> str:
     assertions = [f"AssertPathExists={PERMIT_DIR / unit}"] if gate.needs_permit else []
     setting = _MOUNT_CONDITION if gate.skips_unit else _MOUNT_ASSERTION
     assertions += [setting + directory.replace("%", "%%") for directory in sorted(gate.mount_points)]
-    return _render_drop_in(_FSTAB_HEADER if gate.skips_unit else _GATE_HEADER, assertions)
+    return _render_drop_in(_SKIP_HEADER if gate.skips_unit else _GATE_HEADER, assertions)
 
 
 def _render_drop_in(header: str, assertions: Iterable[str]) -> str:
@@ -95,13 +95,25 @@ def release_unit_gates() -> dict[str, Path]:
         That drop-in, for each unit that has received one.
     """
     kept = {}
-    for unit, text in read_unit_gates().items():
-        if assertions := [line for line in text.splitlines() if line.startswith((_MOUNT_ASSERTION, _MOUNT_CONDITION))]:
+    gates = read_unit_gates()
+    undefined = _find_undefined_mounts(gates)
+    for unit, text in gates.items():
+        assertions = [line for line in text.splitlines() if line.startswith((_MOUNT_ASSERTION, _MOUNT_CONDITION))]
+        if assertions and unit not in undefined:
             kept[unit] = _build_path(unit, MOUNTS_NAME)
             _write_drop_in(kept[unit], _render_drop_in(_MOUNTS_HEADER, assertions))
         _replace_gate(unit, None)
     set_permits(frozenset())
     return kept
+
+
+def _find_undefined_mounts(units: Iterable[str]) -> set[str]:
+    """Return the mount units that do not exist. A drop-in for one would only disable a future entry of fstab."""
+    mounts = {unit for unit in units if unit.endswith(".mount")}
+    if not mounts or not has_systemd():
+        return set()
+    reload_systemd()  # fstab may have a new entry
+    return mounts - query_units(mounts).keys()
 
 
 def is_gate_loaded(unit: SystemdUnit) -> bool:

@@ -39,10 +39,10 @@ def plan_gates(groups: Sequence[GroupDef], units: Mapping[Resource, str]) -> dic
     return {unit: gate for unit, gate in gates.items() if gate != _NO_GATE}
 
 
-def plan_fstab_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGate]:
+def plan_mount_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGate]:
     """Return the gates that keep systemd from checking and mounting the file systems of exclusive groups.
 
-    RequiresMountsFor= pulls in an entry of fstab despite `noauto`, and before the unit's own assertions are tested.
+    RequiresMountsFor= pulls in a disabled mount unit or a `noauto` entry of fstab, even for a unit that is refused.
     """
     directories = set()
     managed_units = set()
@@ -52,12 +52,13 @@ def plan_fstab_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGa
                 managed_units.add(resource.kind)
             if group.exclusive and not resource.policy.per_node:
                 directories.add(find_mount_point(resource))
+    checked = [entry for entry in parse_fstab(fstab) if entry.path and entry.is_checked]
     gates = {}
-    for entry in parse_fstab(fstab):
-        if entry.directory in directories:
-            gate = UnitGate(needs_permit=False, mount_points=frozenset({entry.directory}), skips_unit=True)
-            gates[f"{_escape_path(entry.directory)}.mount"] = gate
-            if entry.path and entry.is_checked:
+    for directory in sorted(directories - {""}):
+        gate = UnitGate(needs_permit=False, mount_points=frozenset({directory}), skips_unit=True)
+        gates[f"{_escape_path(directory)}.mount"] = gate
+        for entry in checked:
+            if entry.directory == directory:
                 gates[f"systemd-fsck@{_escape_path(entry.path)}.service"] = gate
     return {unit: gate for unit, gate in gates.items() if unit not in managed_units}
 

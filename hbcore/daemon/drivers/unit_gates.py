@@ -9,7 +9,7 @@ from pathlib import Path
 
 from hbcore.agents.lookup import AgentPaths, map_units
 from hbcore.config.mounts import FSTAB
-from hbcore.daemon.drivers.unit_gate_plan import plan_fstab_gates, plan_gates
+from hbcore.daemon.drivers.unit_gate_plan import plan_gates, plan_mount_gates
 from hbcore.daemon.monitors.units import UnitWarning, check_units
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import ResourcePhase
@@ -85,7 +85,7 @@ class UnitGateDriver:
     async def _poll(self, definitions: Sequence[GroupDef]) -> None:
         self._units = await asyncio.to_thread(map_units, definitions, self._paths)
         fstab = await asyncio.to_thread(read_text, FSTAB)
-        gates = plan_gates(definitions, self._units) | plan_fstab_gates(definitions, fstab)
+        gates = plan_gates(definitions, self._units) | plan_mount_gates(definitions, fstab)
         warnings = await self._install(gates) if self._owns_gates else []
         if self._changed.is_set():
             return

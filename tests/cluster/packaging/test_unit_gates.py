@@ -32,9 +32,8 @@ printf '[Service]\nExecStart=sleep infinity\n' >"$1/pod.service"
 EOF
 systemctl daemon-reload
 """
-# Like Debian's postgresql@.service, the database requires its mounts. The servers have no fstab generator.
+# Like Debian's postgresql@.service, the database requires its mounts.
 REQUIRE_MOUNT = r"""set -e
-echo 'tmpfs /srv/db tmpfs noauto 0 0' >/etc/fstab
 printf '[Mount]\nWhat=tmpfs\nType=tmpfs\nWhere=/srv/db\n' >/etc/systemd/system/srv-db.mount
 printf '[Unit]\nRequiresMountsFor=/srv/db/main\n' >>/etc/systemd/system/db.service
 systemctl daemon-reload
@@ -111,9 +110,10 @@ def test_gate_holds_from_boot_without_hbcored_until_it_is_opened_or_removed(serv
     node2.run("systemctl start hbcored && systemctl stop hbcored")
     node2.run(MOUNT)
     assert not try_start(node2)
-    report = json.loads(node2.run("hbctl system remove-gates --yes --json"))
+    report = json.loads(node2.run("umount /srv/db && hbctl system remove-gates --yes --json"))
     assert "gates-left-stopped" in [step["code"] for step in report["steps"]]
     assert node2.run("systemctl is-enabled db", check=False) == "disabled\n"
+    assert not node2.path("/etc/systemd/system/srv-db.mount.d").exists()
     node2.shut_down()
     node2.boot()
     assert not node2.path("/var/db-started").exists()
@@ -183,7 +183,10 @@ def test_refused_unit_does_not_mount_its_disk_on_a_standby(servers: list[Contain
     for server in servers:
         server.run(REQUIRE_MOUNT)
     add_group(servers, f"{mount} systemd:db --unfenced-disk accept")
-    node2.run("systemctl restart wrapper && ! mountpoint /srv/db")  # as at boot
+    node2.shut_down()
+    node2.boot()
+    node2.run("systemctl start wrapper hbcored && ! mountpoint /srv/db")
+    until(lambda: all(node["state"] == "online" for node in node1.status()["nodes"]), TIMEOUT_S, 1)
     node1.run("hbctl maintenance on --yes")
     node2.run("systemctl restart wrapper && ! mountpoint /srv/db")  # as in an upgrade
     assert not node2.path("/var/db-started").exists()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.config.parsers.haresources import parse_unit
-from hbcore.daemon.drivers.unit_gate_plan import plan_fstab_gates, plan_gates
+from hbcore.daemon.drivers.unit_gate_plan import plan_gates, plan_mount_gates
 from hbcore.host.unit_gates import UnitGate, render_gate
 from hbcore.model.config import GroupDef, Resource, ResourcePolicy
 
@@ -77,9 +77,10 @@ def test_fstab_entry_of_an_exclusive_group_is_neither_checked_nor_mounted() -> N
     fstab = "/dev/sda1 / ext4 defaults 0 1\nUUID=12-ab /srv/my\\040db/ ext4 noauto 0 2\n"
     fsck = r"systemd-fsck@dev-disk-by\x2duuid-12\x2dab.service"
     mount = r"srv-my\x20db.mount"
-    assert plan_fstab_gates([make_group(make_mount("/srv/my db"))], fstab).keys() == {fsck, mount}
-    assert plan_fstab_gates([make_group(Resource(mount, "systemd", mount))], fstab).keys() == {fsck}
-    assert not plan_fstab_gates([make_group(make_mount("/srv/my db"), exclusive=False)], fstab)
+    assert plan_mount_gates([make_group(make_mount("/srv/my db"))], fstab).keys() == {fsck, mount}
+    assert plan_mount_gates([make_group(Resource(mount, "systemd", mount))], fstab).keys() == {fsck}
+    assert plan_mount_gates([make_group(make_mount("/srv/my db"), DATABASE)], "").keys() == {mount}
+    assert not plan_mount_gates([make_group(make_mount("/srv/my db"), exclusive=False)], fstab)
 
 
 def test_name_whose_gate_would_apply_to_other_units_is_refused() -> None:
