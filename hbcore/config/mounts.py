@@ -19,6 +19,7 @@ CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the
 _DEVICELESS_FILE_SYSTEMS = ("tmpfs", "ramfs", "overlay", "none", "glusterfs", "ceph", "9p", "virtiofs")
 _READ_ONLY_FILE_SYSTEMS = ("iso9660", "squashfs", "erofs")
 _ZFS_AGENT = "ZFS"  # imports a pool, which mounts its file systems
+_ESCAPED_BY_UDEV = re.compile(r"(?![\w#+.:=@-])[\x00-\x7f]")  # udev(7), SYMLINK
 DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
@@ -73,7 +74,7 @@ def parse_fstab(text: str) -> Iterator[FstabEntry]:
         device, directory, _, options, _, fsck_pass, *_ = line.partition("#")[0].split() + [""] * 6
         if directory:
             yield FstabEntry(
-                path=to_device_path(device),
+                path=to_device_path(device.replace(r"\040", " ")),
                 directory=os.path.normpath(directory.replace(r"\040", " ")),
                 is_automatic="noauto" not in options.split(","),
                 is_checked=fsck_pass not in ("", "0"),
@@ -131,7 +132,10 @@ def is_network_share(device: str) -> bool:
 
 def to_device_path(device: str) -> str:
     """Return the local path for a mount(8) device argument, or "" if it has none, as for a network share."""
-    tag, _, value = device.partition("=")
+    tagged = re.sub(r"^(-U|--uuid[= ]) *", "UUID=", device)
+    tagged = re.sub(r"^(-L|--label[= ]) *", "LABEL=", tagged)
+    tag, _, value = tagged.partition("=")
     if tag in DISK_DIR_BY_TAG:
-        return f"/dev/disk/{DISK_DIR_BY_TAG[tag]}/{value.strip(chr(34))}"
+        name = _ESCAPED_BY_UDEV.sub(lambda match: rf"\x{ord(match[0]):02x}", value.strip('"'))
+        return f"/dev/disk/{DISK_DIR_BY_TAG[tag]}/{name}"
     return device if device.startswith("/") and not device.startswith("//") else ""

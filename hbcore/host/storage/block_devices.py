@@ -56,6 +56,15 @@ class Holder(Struct, frozen=True):
     command: str = ""
 
 
+class _LinkCandidate(Struct, frozen=True):
+    """A device to which udev may point a link. All paths to one disk compare equal."""
+
+    priority: int
+    disk: str
+    partition: str
+    btrfs_member: str
+
+
 class ClaimResult(Enum):
     """The result of opening a device with O_EXCL."""
 
@@ -139,18 +148,22 @@ def is_ambiguous(path: str, root: Path = ROOT) -> bool:
     link = _CONTENT_LINK.fullmatch(path)
     if link is None:
         return False
-    disks: dict[tuple[int, str], set[str]] = {}  # by priority and Btrfs member
+    candidates = set()
     for entry in (root / "run/udev/data").glob("b*"):
         lines = read_text(entry).splitlines()
         sysfs_dir = root / "sys/dev/block" / entry.name.removeprefix("b")
         if f"S:{link[1]}" not in lines or not sysfs_dir.exists() or any(list_directory(sysfs_dir / "holders")):
             continue
-        priority = int(_find_value(lines, "L:") or 0)
-        disk = _find_value(lines, "E:ID_SERIAL=") or entry.name
-        partition = _find_value(lines, "E:ID_PART_ENTRY_NUMBER=")
-        disks.setdefault((priority, _find_value(lines, "E:ID_FS_UUID_SUB=")), set()).add(f"{disk} {partition}")
-    highest = max((priority for priority, _ in disks), default=0)
-    return any(len(copies) > 1 for (priority, _), copies in disks.items() if priority == highest)
+        candidate = _LinkCandidate(
+            priority=int(_find_value(lines, "L:") or 0),
+            disk=_find_value(lines, "E:ID_SERIAL=") or entry.name,
+            partition=_find_value(lines, "E:ID_PART_ENTRY_NUMBER="),
+            btrfs_member=_find_value(lines, "E:ID_FS_UUID_SUB="),
+        )
+        candidates.add(candidate)
+    highest = max((candidate.priority for candidate in candidates), default=0)
+    members = [candidate.btrfs_member for candidate in candidates if candidate.priority == highest]
+    return len(members) > len(set(members))
 
 
 def _find_value(lines: list[str], prefix: str) -> str:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.config.mounts import to_device_path
 from hbcore.daemon.drivers.disks import get_protected_device
 from hbcore.host.storage.block_devices import is_ambiguous
 from hbcore.model.config import Resource
@@ -46,3 +47,16 @@ def test_uuid_is_ambiguous_only_between_copies(tmp_path: Path, first: str, secon
     assert is_ambiguous("/dev/disk/by-uuid/1234", tmp_path) == expected
     (tmp_path / "sys/dev/block/8:0/holders/drbd0").touch()
     assert not is_ambiguous("/dev/disk/by-uuid/1234", tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("device", "link"),
+    [
+        ("-U12-ab", "by-uuid/12-ab"),
+        ("--uuid=12-ab", "by-uuid/12-ab"),
+        ("-L données", "by-label/données"),
+        ('LABEL="/my data"', r"by-label/\x2fmy\x20data"),
+    ],
+)
+def test_uuid_or_label_is_translated_to_its_udev_link(device: str, link: str) -> None:
+    assert to_device_path(device) == f"/dev/disk/{link}"
