@@ -142,7 +142,7 @@ class ReleaseCheck:
         device = find_block_device(self._mounted.get(resource.instance_name, ""))
         began_ns = clock.now_ns() - result.duration_ns
         busy = None
-        if device is not None and not self._is_mounted_on_purpose(device, resource):
+        if device is not None and not self._is_mounted_on_purpose(device, run):
             busy = await self._wait_for_release(run, device, began_ns + run.timeout_ns)
         if busy is not None:
             detail = coded("disk-not-released", device=busy.device, holder=busy.holder)
@@ -158,7 +158,7 @@ class ReleaseCheck:
         device = find_block_device(self._mounted.get(run.resource.instance_name, ""))
         if device is None or not self._replaces_stop(run):
             return result
-        if not block_devices.is_mounted(device) or self._is_mounted_on_purpose(device, run.resource):
+        if not block_devices.is_mounted(device) or self._is_mounted_on_purpose(device, run):
             return result
         detail = coded("disk-not-released", device=device.path, holder=await _describe_holder(device))
         return OperationFinished(run.op, OperationOutcome.FAILED, detail, result.duration_ns)
@@ -186,17 +186,20 @@ class ReleaseCheck:
                 return self._busy[key]
             await asyncio.sleep(RELEASE_RETRY_S)
 
-    def _is_mounted_on_purpose(self, device: BlockDevice, resource: Resource) -> bool:
+    def _is_mounted_on_purpose(self, device: BlockDevice, run: RunOperation) -> bool:
         """True if another resource, which is then checked instead, or fstab has mounted the device somewhere else.
 
         A mount unit may be a bind mount, so any mount in this namespace counts for it.
         """
+        resource = run.resource
         if resource.filesystem is None:
             return bool(block_devices.find_mount_directory(device, "self"))
         for group in self._state.groups.values():
             for entry in group.lifecycle.resources:
                 name, _, _ = entry.resource.filesystem or ("", "", "")
-                if not name or not entry.has_run or entry.resource.service_id == resource.service_id:
+                if not name and group.name != run.group:  # its mount unit could stay here when this group moves
+                    continue
+                if not entry.has_run or entry.resource.service_id == resource.service_id:
                     continue
                 if _resolve_device(self._mounted.get(entry.resource.instance_name, name)) == device:
                     return True

@@ -279,3 +279,28 @@ def test_stop_of_a_mount_unit_must_release_the_disk_unless_it_is_a_bind_mount(tm
         run("mount", "--mkdir", "--bind", str(data), str(export))
         assert [stop(export), stop(data)] == [OperationOutcome.OK, OperationOutcome.FAILED]
     assert stop(data) is OperationOutcome.OK
+
+
+@pytest.mark.slow
+def test_file_system_may_share_its_disk_only_with_a_mount_unit_of_its_own_group(tmp_path: Path) -> None:
+    engine = boot_both().nodes[0].engine
+    assert engine is not None
+    check = ReleaseCheck(engine.state, tmp_path / "mounted")
+    (group,) = engine.state.groups.values()
+    data = tmp_path / "data"
+    name = str(data).strip("/").replace("-", r"\x2d").replace("/", "-") + ".mount"
+    unit = group.lifecycle.resources[-1].resource = Resource(name, "systemd", name)
+
+    def finish(operation: RunOperation) -> OperationOutcome:
+        return asyncio.run(check.verify(operation, OperationFinished(1, OperationOutcome.OK))).outcome
+
+    with SharedDisk(tmp_path, ["node1"]) as disk:
+        mount = Resource("Filesystem", "script", "Filesystem", (disk.devices["node1"], "/srv/again", "ext4"))
+        run("mount", "--mkdir", disk.devices["node1"], str(data))
+        try:
+            for resource in (unit, mount):
+                finish(RunOperation(1, group.name, resource, "start", 0, is_exclusive=True))
+            assert finish(RunOperation(1, "other", mount, "stop", 0)) is OperationOutcome.FAILED
+            assert finish(RunOperation(1, group.name, mount, "stop", 0)) is OperationOutcome.OK
+        finally:
+            run("umount", str(data))
