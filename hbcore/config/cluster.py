@@ -26,6 +26,7 @@ from hbcore.config.parsers.haresources import GroupLine, format_resource
 from hbcore.config.parsers.hbcore_yaml import GroupOptions, HbcoreYaml
 from hbcore.config.parsers.params import apply_params
 from hbcore.config.source_address import check_source_addresses
+from hbcore.config.storage_order import check_mount_order
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
@@ -198,7 +199,9 @@ def _build_groups(
     _check_shared_services(parsed.groups, groups, resources_report)
     groups = _apply_guard_modes(groups, parsed, options, yaml_report)
     constraints = {name: group_options.constraint_entries for name, group_options in options.items()}
-    return apply_constraints(groups, constraints, yaml_report)
+    groups = apply_constraints(groups, constraints, yaml_report)
+    check_mount_order(groups, resources_report)
+    return groups
 
 
 def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:

@@ -17,6 +17,8 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, Resour
 from hbcore.api.requests.inventory import ListGroupDefaults, PlannedResource
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
+from hbcore.config.edit.resource_spec import parse_kind
+from hbcore.config.storage_order import find_storage_position
 from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS, ResourceCatalog
 from hbtui.wizard.resources import (
@@ -108,10 +110,15 @@ class GroupDraft:
         self.template, self.options, self._default_options = template, defaults | entered, defaults
 
     def add_resource(self, resource: WizardResource) -> int:
-        """Insert an address after the last address, or append any other resource. Return its index."""
+        """Insert an address after the last one, storage before the services, and the rest last. Return the index."""
         addresses = [number for number, other in enumerate(self.resources, 1) if other.kind == "address"]
         earliest = 1 if self._keeps_first_resource else 0
         index = max(addresses, default=earliest) if resource.kind == "address" else len(self.resources)
+        parsed = parse_kind(resource.spec)
+        if parsed is not None and parsed.is_storage:
+            index = find_storage_position([parse_kind(other.spec) for other in self.resources])
+            while index < len(self.resources) and self.resources[index].kind in ("address", "drbd"):  # still blank
+                index += 1
         self.resources.insert(index, resource)
         return index
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
+from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.model.config import ClusterConfig, GroupDef
 
 
@@ -17,10 +16,10 @@ def find_error(old: ClusterConfig, new: ClusterConfig) -> Message | None:
     before = {group.name: group for group in old.groups}
     after = {group.name: group for group in new.groups}
     for name in filter(after.__contains__, before):
-        dependent, *primaries = _list_chain(before, name)
+        dependent, *primaries = list_primary_chain(before, name)
         if not _count_storage(*primaries):
             continue
-        if _count_storage(*_list_chain(after, name)) >= _count_storage(dependent, *primaries):
+        if _count_storage(*list_primary_chain(after, name)) >= _count_storage(dependent, *primaries):
             continue
         for primary in primaries:
             if primary.name not in after or _count_storage(after[primary.name]) < _count_storage(primary):
@@ -28,15 +27,6 @@ def find_error(old: ClusterConfig, new: ClusterConfig) -> Message | None:
                     "group-storage-needed", group=primary.display_name, dependent=dependent.display_name
                 )
     return None
-
-
-def _list_chain(groups: Mapping[str, GroupDef], name: str) -> list[GroupDef]:
-    """Return the named group, followed by its direct and indirect primaries."""
-    chain: dict[str, GroupDef] = {}
-    while name in groups and name not in chain:
-        chain[name] = groups[name]
-        name = groups[name].ordered_primary
-    return list(chain.values())
 
 
 def _count_storage(*groups: GroupDef) -> int:

@@ -6,7 +6,8 @@ The checks are read-only. They never access a network share, because its server 
 from __future__ import annotations
 
 import os
-from collections.abc import Collection
+import re
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from hbcore.config.mounts import (
@@ -19,10 +20,15 @@ from hbcore.config.mounts import (
     iter_mounts,
     to_device_path,
 )
+from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.host.procfs import list_mounts, read_text
-from hbcore.model.config import ClusterConfig, GroupDef, Problem
+from hbcore.host.procfs import ROOT, list_mounts, read_text
+from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
 
+# How the Filesystem agent selects the other mounts of its device, which its stop unmounts too (`list_bindmounts`).
+_DEVICE_SEARCH = re.compile(r'grep (?P<whole_word>-w )?"\$mount_disk"')
+_LOGICAL_VOLUME = re.compile(r"/dev/(?!mapper/|md/)([^/]+)/([^/]+)")
+_MAX_AGENT_BYTES = 1 << 20
 # Types that mount(8) and the agent know. They are never reported, because a missing module may still be installed.
 KNOWN_FSTYPES = frozenset(
     {
@@ -60,7 +66,7 @@ KNOWN_FSTYPES = frozenset(
 def find_problems(
     config: ClusterConfig, fstab: Path = FSTAB, fstypes: Collection[str] | None = None
 ) -> tuple[Problem, ...]:
-    """Warn about unknown file system types, shared mount points, and devices mounted at boot.
+    """Warn about unknown file system types and devices mounted at boot.
 
     It is an error if two groups mount one device under different names, or if a gate would fail a mount at boot.
 
@@ -68,7 +74,6 @@ def find_problems(
     """
     findings = ProblemReport("haresources")
     boot_devices, boot_directories = _read_boot_mounts(fstab)
-    group_by_mount_point: dict[str, GroupDef] = {}
     for mount in iter_mounts(config.groups):
         line = mount.group.location.line
         if mount.fstype and mount.fstype not in KNOWN_FSTYPES:
@@ -78,15 +83,6 @@ def find_problems(
                 findings.warning(
                     line, "mount-fstype-near" if suggestion else "mount-fstype", kind=mount.fstype, closest=suggestion
                 )
-        other = group_by_mount_point.setdefault(mount.directory, mount.group)
-        if mount.directory and other is not mount.group:
-            findings.warning(
-                line,
-                "mount-point-duplicate",
-                directory=mount.directory,
-                group=mount.group.display_name,
-                other=other.display_name,
-            )
         if mount.path and os.path.realpath(mount.path) in boot_devices:
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
         elif mount.directory.rstrip("/") in boot_directories:
@@ -105,6 +101,55 @@ def find_mistyped_fstypes(config: ClusterConfig) -> tuple[Problem, ...]:
         if closest := find_closest(mount.fstype, KNOWN_FSTYPES):
             findings.warning(mount.group.location.line, "mount-fstype-near", kind=mount.fstype, closest=closest)
     return findings.finish()
+
+
+def find_confusable_devices(
+    config: ClusterConfig, agents: Mapping[str, Path], root: Path = ROOT
+) -> tuple[Problem, ...]:
+    """Reject a device whose agent would also unmount one with a longer name, such as /dev/sdb10 with /dev/sdb1.
+
+    That is harmless only if the other one always stops first. `agents` has the path of each resource kind.
+    """
+    findings = ProblemReport("haresources")
+    configured = {os.path.normpath(m.directory): _predict_source(m.path, root) for m in iter_mounts(config.groups)}
+    sources = {mount.directory: mount.source for mount in list_mounts(root) if mount.source not in configured.values()}
+    sources |= configured
+    for group in config.groups:
+        for index, resource in enumerate(group.resources):
+            device = configured.get(find_mount_point(resource))
+            if not device or resource.kind not in agents:
+                continue
+            search = _DEVICE_SEARCH.search(read_text(agents[resource.kind], _MAX_AGENT_BYTES))
+            if search is None:
+                continue
+            longer_name = re.compile(re.escape(device) + (r"\W" if search["whole_word"] else "."))
+            stopped_first = set(map(find_mount_point, _iter_later_resources(config, group, index)))
+            for directory, other in sources.items():
+                if longer_name.match(other) and directory not in stopped_first:
+                    findings.error(
+                        group.location.line, "disk-name-prefix", device=device, other=other, directory=directory
+                    )
+    return findings.finish()
+
+
+def _iter_later_resources(config: ClusterConfig, group: GroupDef, index: int) -> Iterator[Resource]:
+    """Yield the resources that follow the one at `index`, in its group and in the ordered dependents."""
+    yield from group.resources[index + 1 :]
+    by_name = {other.name: other for other in config.groups}
+    for other in config.groups:
+        if group in list_primary_chain(by_name, other.name)[1:]:
+            yield from other.resources
+
+
+def _predict_source(path: str, root: Path) -> str:
+    """Return the name that a device has in /proc/mounts once it is mounted, or "" if that is unknown."""
+    device = Path(os.path.realpath(path)) if path else Path()
+    if volume := _LOGICAL_VOLUME.fullmatch(str(device)):  # it is inactive; see lvm(8), "Valid names"
+        return "/dev/mapper/" + "-".join(name.replace("-", "--") for name in volume.groups())
+    if str(device.parent) not in ("/dev", "/dev/mapper"):
+        return ""
+    name = read_text(root / "sys/class/block" / device.name / "dm/name").strip()
+    return f"/dev/mapper/{name}" if name else str(device)
 
 
 def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemReport) -> None:

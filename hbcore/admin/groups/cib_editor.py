@@ -6,7 +6,7 @@ This module resolves names and refuses what only hbcored supports. `hbcore.pacem
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -145,7 +145,7 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
         changed={ids[n]: text for n, text in changes.replaced.items()},
         dropped=[ids[n] for n in changes.dropped],
         added=[
-            (groups.choose_predecessor(draft.cib, name, text) if after is None else ["", *ids][after + 1], text)
+            (_choose_predecessor(draft, name, text, after, changes.dropped), text)
             for after, text in changes.added
             if primitives.parse(text) not in kept
         ],
@@ -165,17 +165,18 @@ def add_resource(draft: CibDraft, request: AddResource) -> str:
     specs = groups.get_members(draft.cib, group)
     before = ElementTree.tostring(draft.cib)
     ids = list(specs)
-    after = None if request.after is None else settings.find_member(request.after, list_members(draft, group))
+    members = list_members(draft, group)
+    after = settings.find_predecessor(request.after, members)
     for index, existing in enumerate(ids):
         if specs[existing] == wanted:
             set_resource(draft, existing, params, policy)
-            if ElementTree.tostring(draft.cib) != before or (after or 0) > index:
+            if ElementTree.tostring(draft.cib) != before or not settings.is_in_position(index, after, members):
                 raise ControlError("resource-exists", resource=existing, group=group)
             return group
     instances = [name for name, spec in specs.items() if spec.agent == wanted.agent]
     if instances and wanted.agent[2] not in ADDRESS_KINDS:
         draft.notes.append(settings.make_instance_warning(instances[0], group, "CIB"))
-    predecessor = groups.choose_predecessor(draft.cib, group, request.resource) if after is None else ids[after]
+    predecessor = _choose_predecessor(draft, group, request.resource, after)
     edits = CibMemberEdits(added=[(predecessor, request.resource)])
     promotable = groups.list_promotable_members(draft.cib)
     group = groups.edit(draft.cib, group, edits, CibGroupSettings(), read_advised_timeouts)
@@ -183,6 +184,15 @@ def add_resource(draft: CibDraft, request: AddResource) -> str:
     set_resource(draft, added, params, policy)
     _prepare_promotion(draft, promotable)
     return group
+
+
+def _choose_predecessor(draft: CibDraft, group: str, spec: str, after: int | None, dropped: Sequence[int] = ()) -> str:
+    """Return the ID of the member that a new resource follows, or "" for the front."""
+    members = list_members(draft, group)
+    if after is not None:
+        return members[after].name if after >= 0 else ""
+    settings.refuse_appended_storage(spec, [member for n, member in enumerate(members) if n not in dropped])
+    return groups.choose_predecessor(draft.cib, group, spec)
 
 
 def set_resource(draft: CibDraft, resource: str, params: Mapping[str, str], policy: Policy) -> None:

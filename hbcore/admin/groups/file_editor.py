@@ -400,6 +400,10 @@ class GroupFileEditor:
         current = group_edit.list_resources(self.files, group)
         if len(dropped) == len(current) and not added:
             raise ControlError("group-last-resource", group=self.list_display_names()[group])
+        for after, item in added:
+            if after is None:
+                kept = [member for n, member in enumerate(self.list_members(group)) if n not in dropped]
+                settings.refuse_appended_storage(item.word, kept)
         keeps_first = 0 not in dropped and 0 not in replaced
         edit = GroupEdit(
             preferred_node=self._resolve_node(given.prefer) if given.prefer else "",

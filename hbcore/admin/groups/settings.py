@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Literal, TypeVar
@@ -14,7 +15,9 @@ from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import META_PREFIX, PolicySettings
 from hbcore.api.schema.replication import ConfigFinding
+from hbcore.config.edit.resource_spec import parse_kind
 from hbcore.config.parsers import hbcore_yaml, params
+from hbcore.config.storage_order import find_storage_position, may_use_storage
 from hbcore.config.syntax import values
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_bool, parse_int
 from hbcore.group_options import GROUP_OPTIONS
@@ -68,6 +71,37 @@ def find_member(query: str, members: Sequence[Member], *, allow_prefix: bool = T
         raise ControlError("ambiguous-resource", value=given, matches=", ".join(names[n] for n in matches))
     resolve = name_matching.resolve_name if allow_prefix else name_matching.resolve_full_name
     return matches[0] if matches else names.index(resolve("resource", given, names))
+
+
+def find_predecessor(after: str | None, members: Sequence[Member]) -> int | None:
+    """Return the index of the resource that `--after` names: -1 for "", the front, and None if it was not given."""
+    if after is None:
+        return None
+    return find_member(after, members) if after else -1
+
+
+def refuse_appended_storage(spec: str, members: Sequence[Member]) -> None:
+    """Refuse to put storage after a service by default. Only the administrator knows which one needs the other."""
+    resource = parse_kind(spec)
+    if resource is None or not resource.is_storage:
+        return
+    position = find_storage_position([parse_kind(member.texts[0]) for member in members])
+    if position < len(members):
+        after = members[position - 1].name if position else ""
+        raise ControlError(
+            "storage-needs-position",
+            service=members[position].name,
+            after=shlex.quote(after),
+            last=shlex.quote(members[-1].name),
+        )
+
+
+def is_in_position(index: int, after: int | None, members: Sequence[Member]) -> bool:
+    """True if an existing resource satisfies `--after`. Others may lie between them, but no service before storage."""
+    if after is None or after >= index:
+        return after in (None, index)
+    *between, resource = (parse_kind(member.texts[0]) for member in members[after + 1 : index + 1])
+    return resource is None or not resource.is_storage or not any(map(may_use_storage, between))
 
 
 def find_resource(query: str, groups: Mapping[str, Sequence[Member]]) -> tuple[str, int]:
@@ -142,13 +176,13 @@ def resolve_changes(request: EditGroup, members: Sequence[Member], notes: list[C
         except ControlError:
             if new not in indexes:
                 raise
+    latest: dict[int | None, int] = {}  # additions with one predecessor follow each other
     for item in request.add:
-        after = None
-        if item.after is not None:
-            after = find_member(item.after, members) if item.after else -1
+        after = find_predecessor(item.after, members)
         index = indexes.get(item.resource)
         if index is not None and index not in (*changes.dropped, *changes.replaced):
-            if after is None or after <= index:
+            if is_in_position(index, after, members) or latest.get(after) == index - 1:
+                latest[after] = index
                 continue
             changes.dropped.append(index)  # it is moved
         changes.added.append((after, item.resource))

@@ -6,7 +6,14 @@ from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor
 from hbcore.admin.groups.file_editor import GroupFileEditor
-from hbcore.admin.groups.settings import decode_params, find_member, ignore_unknown, make_instance_warning, parse_policy
+from hbcore.admin.groups.settings import (
+    decode_params,
+    find_predecessor,
+    ignore_unknown,
+    is_in_position,
+    make_instance_warning,
+    parse_policy,
+)
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.requests.resource import AddResource, DisableResource, EditResource, EnableResource, RemoveResource
@@ -24,12 +31,12 @@ def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
     group = editor.find_group(request.group)
     members = editor.list_members(group)
     before = editor.files
-    after = None if request.after is None else find_member(request.after, members)
+    after = find_predecessor(request.after, members)
     current = group_edit.list_resources(before, group)
     for index, existing in enumerate(current):
         if editor.is_equivalent(existing, request.resource, params):
             editor.change_resources(group, replaced={index: existing}, policy=policy)
-            if editor.files != before or (after or 0) > index:
+            if editor.files != before or not is_in_position(index, after, members):
                 raise ControlError("resource-exists", resource=members[index].name, group=request.group)
             return editor.plan()
     new = editor.store_spec(request.resource, None, params)

@@ -83,7 +83,7 @@ class ResourceAddition(OptionSet, frozen=True, kw_only=True):
     Attributes:
         resource: The new resource.
         after: The existing resource that it follows, or "" to make it the first. By default, an address follows the
-            last address, and any other resource goes at the end.
+            last address, and any other resource goes at the end. Storage that would follow a service is refused.
     """
 
     resource: str

@@ -194,6 +194,11 @@ def _parse_word(word: str) -> Resource | None:
     return groups[0].resources[0] if groups else None
 
 
+def parse_kind(spec: str) -> Resource | None:
+    """Return a resource that shows what kind `spec` is, even if its arguments are not valid in haresources."""
+    return _parse_word(spec) or _parse_word(spec.partition("::")[0])
+
+
 def _split_spec(spec: str) -> tuple[str, list[_Argument]]:
     """Return the agent and the arguments. A resource that takes no `params` is returned whole, without arguments."""
     agent = spec.partition("::")[0]

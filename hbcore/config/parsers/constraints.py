@@ -84,3 +84,12 @@ def _find_reachable(name: str, graph: ConstraintGraph, kinds: Sequence[str]) -> 
             reached.add(current)
             pending += [other for kind in kinds for other in graph[current][kind]]
     return reached
+
+
+def list_primary_chain(groups: Mapping[str, GroupDef], name: str) -> list[GroupDef]:
+    """Return the named group, followed by its direct and indirect ordered primaries."""
+    chain: dict[str, GroupDef] = {}
+    while name in groups and name not in chain:
+        chain[name] = groups[name]
+        name = groups[name].ordered_primary
+    return list(chain.values())

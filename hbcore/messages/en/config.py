@@ -623,8 +623,14 @@ HOST_CHECKS = {
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: add `noauto` to its options",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",
-    "mount-point-duplicate": "{group} and {other} both use mount point {directory}: on the same node, one mount hides "
-    "the other",
+    "disk-name-prefix": "when the Filesystem agent unmounts {device}, it also unmounts {directory} on {other}, "
+    "whose name begins the same way: rename a device, mount {other} later in the same group, or use a mount unit",
+    "mount-point-duplicate": "{group} and {other} both mount {directory}, so stopping one would unmount it for the "
+    "other: use different directories, or merge the groups",
+    "mount-point-nested": "{directory} of {group} would be hidden or unmounted together with {parent} of {other}: use "
+    "another directory, or mount it later in that group, or in one that runs with and starts after it",
+    "mount-after-service": "{directory} is mounted after {resource} starts, and unmounted while it runs: if {resource} "
+    "uses that directory, put the mount first, or data will be lost",
     "serial-device-missing": "{device} is not present on this node, so this heartbeat link is down until it appears: "
     "check `dmesg`",
     "serial-not-tty": "{device} is not a serial port: use one such as /dev/ttyS0 or /dev/ttyUSB0",

@@ -36,9 +36,11 @@ MESSAGES: dict[str, str] = {
     "group-option-unfenced-disk": "Unfenced disk",
     "help-group-unfenced-disk": "whether to refuse a new shared disk in a pair without fencing, or accept that an "
     "automatic failover can corrupt it",
+    "storage-needs-position": "At the end of the group, this storage would start after {service} and stop before it. "
+    "Add `--after {after}` to start it earlier, or `--after {last}` if no service of the group uses it.",
     "disk-unfenced": "a failover of {group} could corrupt {disk}, because no fence device covers {nodes}. Run `hbctl "
-    "fence add` first, or add or edit the group with `--failover manual`, or with `--unfenced-disk accept` to take "
-    "the risk. The wizard has both under Policy",
+    "fence add` first, with `--replace` to change a device. Or add or edit the group with `--failover manual`, or with "
+    "`--unfenced-disk accept` to take the risk. The wizard has both under Policy",
     "disk-unfenced-new-cluster": "a failover could corrupt {disk}, because a new pair has no fencing. Create the "
     "cluster without this group, then run `hbctl fence add` and `hbctl group add`",
     "group-option-guard": "Guard",
@@ -60,7 +62,8 @@ MESSAGES: dict[str, str] = {
     "a parameter with `hbctl resource edit RESOURCE NAME=VALUE`.",
     # Resources
     "help-resource-add": "Add a resource to a group. A virtual IP goes after the group's other addresses, and any "
-    "other resource at the end. `hbctl agent list` shows the available agents.",
+    "other resource at the end. Storage needs --after if it would follow a service. "
+    "`hbctl agent list` shows the available agents.",
     "example-resource-add": "hbctl resource add web systemd:nginx\n"
     "hbctl resource add db ocf:heartbeat:pgsql pgdata=/srv/pg 'start_opt=-p 5433' --stop-timeout 5m",
     "help-resource-edit": "Change a resource's parameters, monitoring or timeouts. Whatever you do not name is kept. A "

@@ -27,7 +27,7 @@ def list_errors(groups: str, *options: str) -> list[str]:
     ],
 )
 def test_group_with_a_writable_local_file_system_is_always_exclusive(mount: str) -> None:
-    groups = f"node1 10.0.0.1 unknown {mount}\n"
+    groups = f"node1 10.0.0.1 unknown {mount} db\n"
     assert parse_valid("", "", groups).groups[0].exclusive_reason == "weight-filesystem"
     assert list_errors(groups, "exclusive: false") == ["filesystem-not-exclusive"]
     assert list_errors(groups, "resources: {Filesystem: {per_node: true}}") == ["per-node-storage"]
@@ -77,14 +77,14 @@ def test_declaration_that_cannot_be_true_is_refused(resource: str, policy: str, 
 
 def test_other_storage_is_recognized() -> None:
     assert list_errors("node1 10.0.0.1 ocf:heartbeat:ZFS::pool=a\n", "exclusive: false") == ["filesystem-not-exclusive"]
-    assert parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount\n").groups[0].exclusive_reason == "weight-storage"
+    assert parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount app\n").groups[0].exclusive_reason == "weight-storage"
 
 
 @pytest.mark.parametrize(
     ("resources", "codes"),
     [
         ("Filesystem::/dev/sda1::/srv::ext4 db", ["per-node-after-disk"]),
-        ("db Filesystem::/dev/sda1::/srv::ext4", []),
+        ("db Filesystem::/dev/sda1::/srv::ext4 app", []),
     ],
 )
 def test_per_node_service_after_a_disk_gives_a_warning(resources: str, codes: list[str]) -> None:

@@ -16,6 +16,7 @@ from hbcore.admin.check import mounts
 from hbcore.agents import metadata, ocf
 from hbcore.config.load import load_config
 from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.config.profiles import parse_valid
 from tests.support.paths import ROOT
 
 CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "config", "check", "--node", "node1"]
@@ -129,18 +130,47 @@ def test_device_that_two_groups_name_differently_is_an_error(tmp_path: Path) -> 
     assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == ["disk-duplicate"]
 
 
-def test_boot_mounted_and_duplicate_disks_are_reported(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("groups", "grep", "is_refused"),
+    [
+        ("drbd1, drbd10", "grep", True),
+        ("drbd1, drbd10", "grep -w", False),
+        ("drbd1, drbd10", "grep -x", False),
+        ("drbd1 drbd10", "grep", False),
+        ("drbd10 drbd1", "grep", True),
+        ("my-vg/db, dm-99", "grep -w", True),
+        ("sdzz1", "grep", True),
+        ("disk/by-label/db, disk/by-label/db2", "grep", False),
+    ],
+)
+def test_device_whose_stop_unmounts_another_is_refused(
+    tmp_path: Path, groups: str, grep: str, is_refused: bool
+) -> None:
+    files = {
+        "agent": f'list_mounts | {grep} "$mount_disk"',
+        "sys/class/block/dm-99/dm/name": "my--vg-db--log",
+        "proc/self/mountinfo": "2 1 8:10 / /home rw - ext4 /dev/sdzz10 rw",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    lines = [" ".join(f"Filesystem::/dev/{name}::/{name}" for name in group.split()) for group in groups.split(",")]
+    config = parse_valid("", "", "".join(f"node1 {line}\n" for line in lines))
+    problems = mounts.find_confusable_devices(config, {"Filesystem": tmp_path / "agent"}, tmp_path)
+    assert [problem.code for problem in problems] == (["disk-name-prefix"] if is_refused else [])
+
+
+def test_boot_mounted_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()
     groups = "".join(
-        f"node1 10.0.0.{n} Filesystem::{device}::/srv/x::ext4\n" for n, device in ((1, disk), (2, "/none"))
+        f"node1 10.0.0.{n} Filesystem::{device}::/srv/{n}::ext4\n" for n, device in ((1, disk), (2, "/none"))
     )
     config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
     assert config is not None
     fstab = tmp_path / "fstab"
-    duplicate = "mount-point-duplicate"
-    for options, codes in (("defaults", ["disk-at-boot", duplicate, "mount-point-at-boot"]), ("noauto", [duplicate])):
-        fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\nUUID=2 /srv/x ext4 {options}\n")
+    for options, codes in (("defaults", ["disk-at-boot", "mount-point-at-boot"]), ("noauto", [])):
+        fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\nUUID=2 /srv/2 ext4 {options}\n")
         assert [problem.code for problem in mounts.find_problems(config, fstab)] == codes
 
 

@@ -94,6 +94,22 @@ def test_resource_keeps_any_parameter_value_and_its_password(place: Path) -> Non
     assert read_files(place) == (BASE["haresources"], YAML)
 
 
+def test_storage_is_not_appended_to_a_service(place: Path) -> None:
+    for line in ("resource add web Filesystem device=nas:/a directory=/a", "group edit web --add LVM::data"):
+        assert hbctl(place, line)[1]["error"]["code"] == "storage-needs-position"
+    change(place, "resource add web Filesystem::nas:/a::/a::nfs --after '' --yes")
+    assert load_group(place, 0).resources[0].is_storage
+
+
+@pytest.mark.system
+def test_storage_behind_a_service_does_not_satisfy_an_earlier_position(place: Path) -> None:
+    share = "Filesystem::nas:/a::/a::nfs"
+    change(place, f"group edit web --add named::x --after httpd --add {share} --after httpd")
+    assert hbctl(place, f"resource add web {share} --after {WEB}")[1]["error"]["code"] == "resource-exists"
+    change(place, f"group edit web --add {share} --after {WEB}")
+    assert load_group(place, 0).resources[1].is_storage
+
+
 def test_positional_argument_is_set_by_name(place: Path) -> None:
     change(place, "group edit web --unfenced-disk accept")
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
@@ -104,10 +120,11 @@ def test_positional_argument_is_set_by_name(place: Path) -> None:
 @pytest.mark.system
 def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(place: Path) -> None:
     change(place, "group edit web --unfenced-disk accept")
-    change(place, "group edit web --add Filesystem::/dev/a::/a::ext4 --add Filesystem::/dev/b::/b::ext4")
+    for name in "ab":
+        change(place, f"group edit web --add Filesystem::/dev/{name}::/{name}::ext4 --after {WEB}")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "ambiguous-resource"
     change(place, "group edit dns --unfenced-disk accept")
-    change(place, "resource add dns Filesystem::/dev/c::/c::ext4")
+    change(place, f"resource add dns Filesystem::/dev/c::/c::ext4 --after {DNS}")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "resource-in-groups"
     for device in "abc":
         change(place, f"resource remove Filesystem::/dev/{device}")

@@ -343,6 +343,16 @@ def test_adding_to_a_standalone_resource_can_be_repeated_but_not_in_another_posi
     assert refusal.value.code == "resource-exists"
 
 
+def test_storage_is_not_appended_to_a_service(cib: Element) -> None:
+    draft = CibDraft(cib, [], [])
+    cib_editor.add_resource(draft, AddResource(group="shop", resource="lsb:db"))
+    with pytest.raises(ControlError) as refusal:
+        cib_editor.add_resource(draft, AddResource(group="shop", resource="LVM::data"))
+    assert refusal.value.code == "storage-needs-position"
+    cib_editor.add_resource(draft, AddResource(group="shop", resource="LVM::data", after=""))
+    assert "LVM" in cib_editor.list_members(draft, "shop")[0].texts[0]
+
+
 def test_second_instance_of_an_agent_is_announced_unless_it_is_an_address(cib: Element) -> None:
     draft = CibDraft(cib, [], [])
     for resource in ("192.168.100.105/24", DUMMY, f"{DUMMY}::state=/run/x"):

@@ -16,7 +16,7 @@ from hbtui.wizard.draft import GroupDraft
 from hbtui.wizard.fields import build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
-from hbtui.wizard.templates import TEMPLATES
+from hbtui.wizard.templates import TEMPLATES, build_part
 from tests.support.command_lines import iter_command_lines
 from tests.support.paths import ROOT
 
@@ -307,3 +307,10 @@ def test_first_address_goes_in_front_only_if_the_group_is_renamed_anyway() -> No
     draft = GroupDraft.from_config("10.0.0.5", CONFIG)
     del draft.resources[0]
     assert draft.add_resource(parse_spec("10.0.0.6")) == 0
+
+
+def test_new_disk_goes_before_the_services() -> None:
+    assert GroupDraft.from_config("10.0.0.5", CONFIG).add_resource(build_part("disk")) == 2
+    draft = GroupDraft.from_config("10.0.0.5", CONFIG)
+    draft.resources[:2] = [build_part("address")]
+    assert draft.add_resource(build_part("disk")) == 1

@@ -1,0 +1,73 @@
+"""Check that storage starts before what uses it, and that no mount hides or unmounts another (docs/decisions/0060)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import PurePosixPath
+
+from hbcore.config.exclusivity import NO_SERVICE_AGENTS
+from hbcore.config.mounts import find_mount_point
+from hbcore.config.parsers.constraints import list_primary_chain
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.model.config import GroupDef, Resource
+
+# Agents and services that attach, unlock or reserve a disk, or block a port first, and so belong before storage.
+_PREPARING_AGENTS = frozenset({"iscsi", "open-iscsi", "rbd", "crypt", "sfex", "gcp-pd-move", "portblock"})
+
+
+def find_storage_position(resources: Sequence[Resource | None]) -> int:
+    """Return the index at which new storage follows the other storage, and precedes the services after that."""
+    position = len(resources)
+    for index, resource in reversed(list(enumerate(resources))):
+        if resource is not None and resource.is_storage:
+            break
+        if may_use_storage(resource):
+            position = index
+    return position
+
+
+def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None:
+    """Reject mount points that conflict, and warn about a mount that follows all services of its group."""
+    by_name = {group.name: group for group in groups}
+    owners: dict[PurePosixPath, GroupDef] = {}
+    for group in groups:
+        for directory in _list_mount_points(group):
+            owners.setdefault(directory, group)
+    for group in groups:
+        _, *primaries = list_primary_chain(by_name, group.name)
+        earlier = {directory for primary in primaries for directory in _list_mount_points(primary)}
+        line = group.location.line
+        for directory in _list_mount_points(group):
+            args = {"directory": directory, "group": group.display_name}
+            if owners[directory] is not group:
+                report.error(line, "mount-point-duplicate", **args, other=owners[directory].display_name)
+            for parent in directory.parents:
+                if parent in owners and parent not in earlier:
+                    report.error(line, "mount-point-nested", **args, parent=parent, other=owners[parent].display_name)
+            earlier.add(directory)
+        _check_last_mount(group, report)
+
+
+def _check_last_mount(group: GroupDef, report: ProblemReport) -> None:
+    """Only warn, because an unknown service may be what provides the disk."""
+    directory = ""
+    for resource in reversed((*group.resources, *group.disabled)):
+        directory = find_mount_point(resource) or directory
+        if may_use_storage(resource):
+            if directory:
+                report.warning(group.location.line, "mount-after-service", directory=directory, resource=resource.name)
+            return
+
+
+def _list_mount_points(group: GroupDef) -> list[PurePosixPath]:
+    directories = map(find_mount_point, (*group.resources, *group.disabled))
+    return [PurePosixPath(directory) for directory in directories if directory]
+
+
+def may_use_storage(resource: Resource | None) -> bool:
+    """True for a service that is not known to provide storage. None stands for a resource that cannot be parsed."""
+    if resource is None:
+        return True
+    if not resource.is_service or resource.is_storage or resource.is_route:
+        return False
+    return resource.base_kind not in NO_SERVICE_AGENTS | _PREPARING_AGENTS

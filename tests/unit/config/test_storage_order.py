@@ -1,0 +1,33 @@
+"""Storage starts before the services and mounts that need it."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.config.profiles import parse_config
+
+OUTER = "Filesystem::/dev/a::/srv/data/::ext4"
+INNER = "Filesystem::/dev/b::/srv/data/up::ext4"
+ORDERED = "runs_with: 10.0.0.1, starts_after: 10.0.0.1"
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "options", "codes"),
+    [
+        (OUTER, INNER, "", ["mount-point-nested"]),
+        (OUTER, "systemd:srv-data-up.mount", "", ["mount-point-nested"]),
+        (OUTER, INNER, "runs_with: 10.0.0.1", ["mount-point-nested"]),
+        (OUTER, INNER, ORDERED, []),
+        (INNER, OUTER, ORDERED, ["mount-point-nested"]),
+        (OUTER, "systemd:srv-data.mount", ORDERED, ["mount-point-duplicate"]),
+        (OUTER, "Filesystem::/dev/b::/srv/data2::ext4", "", []),
+        (f"{INNER} {OUTER}", "", "", ["mount-point-nested"]),
+        (f"{OUTER} db {INNER} app", "", "", []),
+        (f"{OUTER} db {INNER} MailTo::root", "", "", ["mount-after-service"]),
+        (f"ocf:heartbeat:iscsi LVM::data {OUTER}", "", "", []),
+    ],
+)
+def test_mounts_in_an_unsafe_order_are_reported(first: str, second: str, options: str, codes: list[str]) -> None:
+    groups = f"node1 10.0.0.1 {first}\nnode2 10.0.0.2 {second}\n"
+    _, problems = parse_config("", f"groups: {{10.0.0.2: {{{options}}}}}\n", groups)
+    assert [problem.code for problem in problems if problem.location.file == "haresources"] == codes
