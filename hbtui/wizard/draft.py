@@ -17,8 +17,6 @@ from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings, Resour
 from hbcore.api.requests.inventory import ListGroupDefaults, PlannedResource
 from hbcore.api.requests.resource import META_PREFIX
 from hbcore.api.schema.inventory import GroupConfigInfo
-from hbcore.config.edit.resource_spec import parse_kind
-from hbcore.config.storage_order import find_storage_position
 from hbtui.views.formatting import split_names
 from hbtui.wizard.catalog import WEB_SERVERS, ResourceCatalog
 from hbtui.wizard.resources import (
@@ -41,6 +39,7 @@ from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_par
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "prefers-apart")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
+_STORAGE_WORDS = ("filesystem", ".mount", "drbd", "lvm", "raid", "zfs", "iscsi", "crypt")  # in the names of agents
 
 
 @dataclass(eq=False)
@@ -110,17 +109,24 @@ class GroupDraft:
         self.template, self.options, self._default_options = template, defaults | entered, defaults
 
     def add_resource(self, resource: WizardResource) -> int:
-        """Insert an address after the last one, storage before the services, and the rest last. Return the index."""
+        """Insert an address after the last one, a disk before the services, and the rest last. Return the index."""
         addresses = [number for number, other in enumerate(self.resources, 1) if other.kind == "address"]
         earliest = 1 if self._keeps_first_resource else 0
         index = max(addresses, default=earliest) if resource.kind == "address" else len(self.resources)
-        parsed = parse_kind(resource.spec)
-        if parsed is not None and parsed.is_storage:
-            index = find_storage_position([parse_kind(other.spec) for other in self.resources])
-            while index < len(self.resources) and self.resources[index].kind in ("address", "drbd"):  # still blank
-                index += 1
+        if resource.kind == "disk":
+            index = self._find_disk_position()
         self.resources.insert(index, resource)
         return index
+
+    def _find_disk_position(self) -> int:
+        """Return the index of the first service that follows all storage. This is only a proposal."""
+        position = len(self.resources)
+        for index, other in reversed(list(enumerate(self.resources))):
+            if any(word in other.program.lower() for word in _STORAGE_WORDS):
+                break
+            if other.kind != "address":
+                position = index
+        return position
 
     @property
     def _keeps_first_resource(self) -> bool:

@@ -77,7 +77,9 @@ def test_declaration_that_cannot_be_true_is_refused(resource: str, policy: str, 
 
 def test_other_storage_is_recognized() -> None:
     assert list_errors("node1 10.0.0.1 ocf:heartbeat:ZFS::pool=a\n", "exclusive: false") == ["filesystem-not-exclusive"]
-    assert parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount app\n").groups[0].exclusive_reason == "weight-storage"
+    assert (
+        parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount app\n").groups[0].exclusive_reason == "weight-storage"
+    )
 
 
 @pytest.mark.parametrize(
