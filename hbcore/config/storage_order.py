@@ -37,13 +37,17 @@ def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None
         _, *primaries = list_primary_chain(by_name, group.name)
         earlier = {directory for primary in primaries for directory in _list_mount_points(primary)}
         line = group.location.line
+        name = group.display_name
         for directory in _list_mount_points(group):
-            args = {"directory": directory, "group": group.display_name}
             if owners[directory] is not group:
-                report.error(line, "mount-point-duplicate", **args, other=owners[directory].display_name)
+                other = owners[directory].display_name
+                report.error(line, "mount-point-duplicate", directory=directory, group=name, other=other)
             for parent in directory.parents:
                 if parent in owners and parent not in earlier:
-                    report.error(line, "mount-point-nested", **args, parent=parent, other=owners[parent].display_name)
+                    other = owners[parent].display_name
+                    report.error(
+                        line, "mount-point-nested", directory=directory, group=name, parent=parent, other=other
+                    )
             earlier.add(directory)
         _check_last_mount(group, report)
 
