@@ -16,6 +16,7 @@ import msgspec
 
 from hbcore.admin.change import commit_checks, ha_cf_change, version_sync
 from hbcore.admin.change.staging import problem_to_api, validate_files
+from hbcore.admin.check import unicast
 from hbcore.api.client.public import ControlError
 from hbcore.api.errors import describe_write_error
 from hbcore.api.methods import decode_params
@@ -93,6 +94,8 @@ def _validate(store: VersionStore, change: ValidateConfigParams) -> ValidateConf
     files |= _edit_ha_cf(store, change)
     result = validate_files(store.config_dir, files, os.environ.get("HBCORE_RUNNING", ""))
     problem = commit_checks.check_members(store, store.read_files() | files, change.nodes)
+    if problem is None and change.nodes is not None:
+        problem = unicast.check_removed_addresses(os.environ.get("HBCORE_NODE", ""), change.nodes.removed_addresses)
     if problem is None:
         return result
     return msgspec.structs.replace(result, findings=[problem_to_api(problem), *result.findings])

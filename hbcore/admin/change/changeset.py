@@ -402,6 +402,19 @@ class Changeset(Struct, frozen=True):
         if self.rollout is not None and self.needs_quorum:
             self.rollout.require_quorum()
 
+    def require_ha_cf_loaded(self) -> None:
+        """Raise ControlError if a node would load a manual edit of ha.cf that needs the checks of a `Transition`.
+
+        Every commit loads each node's ha.cf from disk. Call this only for a change that has no `transition`.
+        """
+        if self.rollout is None or self.has_errors:
+            return
+        removed_addresses = self.node_change.old_addresses if self.node_change else ()
+        for name, validation in self.validations.items():
+            node = NodeTransition(self.rollout.fetch_status(name), validation)
+            if changed := node.list_changed_settings(removed_addresses):
+                raise ControlError("change-ha-cf-not-loaded", node=name, settings=", ".join(changed))
+
     def require_current(self) -> None:
         """Raise ControlError if `write` would now be refused, for example because of a concurrent change."""
         current = self.store.read_files()

@@ -14,6 +14,7 @@ from msgspec import Struct
 from hbcore.api.errors import ControlError
 from hbcore.api.schema.replication import ValidateConfigResult
 from hbcore.api.schema.status import ClusterStatus, ConfiguredLink, LinkStatus, LocalSettings
+from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.model.config import Timing
 from hbcore.model.timing import can_coexist
 
@@ -46,6 +47,19 @@ class NodeTransition(Struct, frozen=True):
     @property
     def added_links(self) -> list[ConfiguredLink]:
         return [link for link in self.new.links if _identify(link) not in map(_identify, self.old.links)]
+
+    def list_changed_settings(self, removed_addresses: Collection[str] = ()) -> list[str]:
+        """Return the directives whose change could interrupt the heartbeats, or make the reload fail.
+
+        New links cannot, and neither can the removal of those to `removed_addresses`, which belong to a former node.
+        """
+        changed = [link.directive for link in self.removed_links if link.directive.split()[-1] not in removed_addresses]
+        changed += [name for name in TIMERS if self.old.timers.get(f"{name}_ns") != self.new.timers.get(f"{name}_ns")]
+        if self.old.pings != self.new.pings:
+            changed.append("ping")
+        if self.old.watchdog != self.new.watchdog:
+            changed.append("watchdog")
+        return changed
 
     def list_working_links(self, peer: str) -> list[ConfiguredLink]:
         """Return the links on which the peer's heartbeats arrive before the change."""

@@ -24,7 +24,7 @@ def add_concerned(draft: Changeset) -> Changeset:
     """Return the changeset with `concerned`. A local change has none, because one node orders its own operations.
 
     Raises:
-        ControlError: The first version would load a manual edit of ha.cf, on this node only.
+        ControlError: The first version would load a manual edit of ha.cf.
     """
     rollout = draft.rollout
     if rollout is None or draft.has_errors:
@@ -38,6 +38,8 @@ def add_concerned(draft: Changeset) -> Changeset:
             names.update(list_concerned_groups(diverged.groups, parse_draft(draft.after).groups))
     if names and old.needs_restart(parse_draft(_select_first_files(draft))):
         raise ControlError("change-move-with-ha-cf")
+    if names and draft.transition is None:
+        draft.require_ha_cf_loaded()
     return replace(draft, concerned=tuple(sorted(names)))
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from hbcore.config.syntax.lines import ProblemReport
+from hbcore.host.net.procfs_net import PROC, list_local_addresses
 from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, Problem
 
@@ -48,6 +49,16 @@ def find_problems(
     else:
         findings.error(last.location.line, "ucast-too-few", lines=len(ucast_links), count=node_count)
     return findings.finish()
+
+
+def check_removed_addresses(local_node: str, addresses: Collection[str]) -> Problem | None:
+    """Return an error if the removal of another node would delete the `ucast` line of this host, `local_node`."""
+    own = set(addresses).intersection(list_local_addresses(PROC))
+    if not own:
+        return None
+    findings = ProblemReport("ha.cf")
+    findings.error(0, "ucast-still-needed", address=min(own), node=local_node)
+    return findings.finish()[0]
 
 
 def read_hosts_file(path: Path = HOSTS_FILE) -> dict[str, set[str]]:

@@ -20,7 +20,7 @@ from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import refuse_if
-from hbcore.admin.check import members
+from hbcore.admin.check import members, unicast
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.admin.doctor.collect import resolve_hostname
 from hbcore.api.errors import ControlError, make_message
@@ -87,6 +87,8 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
         )
         for texts, edit in change.steps
     ]
+    if drafts[0].needs_commit or drafts[-1].needs_commit:
+        drafts[0].require_ha_cf_loaded()
     draft = next((draft for draft in reversed(drafts) if draft.has_errors), drafts[-1])
     nodes = _list_nodes(change.after)
     down = [node for node in draft.down_nodes if node in nodes]  # a removed node does not get the change
@@ -109,6 +111,8 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
         if change.cluster:
             lost = _query_offline_nodes().intersection(change.cluster.peers)
             messages += [make_message("node-lost-during-change", node=node) for node in sorted(lost)]
+            if len(nodes) == 2 and removed:  # a pair does not accept the confirmations of a forced quorum
+                messages += [make_message("node-confirm-again", node=node) for node in down]
         return ApplyResult(changed=True, version=version, messages=messages, details={"joined": False})
 
     plan = ChangePlan(preview, apply)
@@ -153,6 +157,7 @@ def _build_change(request: NodeRequest, context: AdminContext) -> _NodeListChang
         if revert != NodeEdit() and set(_list_nodes(after)) != set(_list_nodes(current)):
             raise ControlError("node-change-pending", nodes=", ".join(_list_nodes(current)))
         _check_preconditions(cluster, edit)
+        refuse_if(unicast.check_removed_addresses(cluster.local_node, edit.old_addresses))
     steps = list(_plan_steps(before, after, edit, revert)) if cluster else [(after, edit)]
     return _NodeListChange(current, after, edit, steps, cluster)
 
@@ -328,6 +333,8 @@ def _execute_steps(context: AdminContext, change: _NodeListChange, on_progress: 
                 node_change=step_edit,
                 needs_quorum=needs_quorum,
             )
+            if index == 0:
+                step.require_ha_cf_loaded()  # the daemons do not check their links when the voters change
             if step.rollout is not None and step_edit.add:
                 _check_preconditions(step.rollout, change.edit)  # a node may have gone down since the previous step
             committed = step.write(context.command, context.reason, context.user)

@@ -24,10 +24,12 @@ from hbcore.admin.provision.hosts import (
 )
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
+from hbcore.api.analysis.incidents import DEFERRED_TAKEOVERS
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import parse_draft
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig, Media, Severity
@@ -72,6 +74,8 @@ def plan_new_node(
     host_files = host.files if is_configured else plan.complete_files(host, adapt_files(files, member, host))
     if not is_configured:
         _check_replaceable(host, member, overwrite=overwrite)
+        if status is not None:
+            _require_no_deferred_failover(status, request.old if isinstance(request, ReplaceNode) else host.node)
     on_progress(make_message("setup-checking"))
     found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
@@ -122,6 +126,18 @@ def _check_replaceable(host: Host, member: Host, *, overwrite: bool) -> None:
         config = parse_draft(host.files)
         groups = ", ".join(config.display_names.values()) or "-"
         raise ControlError("setup-other-cluster", node=host.node, nodes=", ".join(config.nodes) or "-", groups=groups)
+
+
+def _require_no_deferred_failover(status: ClusterStatus, old_node: str) -> None:
+    """Refuse to put a new host in the place of a server while a group may be waiting for that server.
+
+    The group would start on the new host, which may lack its data. `old_node` may be an unqualified name.
+    """
+    for group in status.groups:
+        is_candidate = any(old_node.lower() in (node, node.partition(".")[0]) for node in group.prefer)
+        is_deferred = any(reason.code in DEFERRED_TAKEOVERS for reason in group.reasons)
+        if is_candidate and is_deferred and group.target_state == "started":
+            raise ControlError("node-failover-deferred", group=group.display_name)
 
 
 def _list_refusals(change: DraftResult) -> Iterator[DoctorFinding]:

@@ -26,7 +26,7 @@ class NodeEdit(Struct, frozen=True):
         add: The name of the new node, or "".
         remove: The name of the node to remove, or "".
         ucast: The new node's unicast links, each as "DEVICE ADDRESS".
-        old_addresses: The addresses of the removed node, whose unicast links are deleted.
+        old_addresses: The addresses of the removed node, whose unicast links are deleted unless `ucast` has them.
     """
 
     add: str = ""
@@ -66,8 +66,9 @@ def _edit_nodes_and_links(text: str, change: NodeEdit) -> str:
     for node in parsed.nodes:
         if node.word == change.remove:
             lines[node.line - 1] = _remove_node_name(lines[node.line - 1] or "", change.remove)
+    stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
     for link in parsed.links:
-        if link.is_unicast and link.target in change.old_addresses:
+        if link.is_unicast and link.target in stale:
             lines[link.location.line - 1] = None
     insertions = _plan_insertions(parsed, change, len(lines))
     new_lines = [part for number, line in enumerate(lines, 1) for part in (line, *insertions.get(number, ()))]
@@ -75,7 +76,6 @@ def _edit_nodes_and_links(text: str, change: NodeEdit) -> str:
     if edited == text:
         return text
     # The parser ignores a repeated node or link, which takes effect once the first one is gone.
-    stale = tuple(set(change.old_addresses) - {words.split()[-1] for words in change.ucast})
     return _edit_nodes_and_links(edited, NodeEdit(remove=change.remove, old_addresses=stale))
 
 

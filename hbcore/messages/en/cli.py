@@ -86,6 +86,10 @@ MESSAGES: dict[str, str] = {
     "node-start": "{node} has not joined yet, because it has no systemd. Start hbcored on it, also at boot",
     "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because its name does not resolve to "
     "any of their addresses. Use --old-address IP",
+    "node-failover-deferred": "{group} is waiting for its lost node, and could start on the new host without its data. "
+    "First run `hbctl group start {group}` to fail over, or `hbctl group stop {group}`",
+    "node-confirm-again": "{node} no longer counts as fenced, so exclusive groups may be unmonitored. If it is still "
+    "off, run `hbctl fence confirm {node}` again",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "
     "configuration or add the node again",
     "node-removed-has-gates": "To use the services on {node} without the cluster, run `hbctl system remove-gates` "

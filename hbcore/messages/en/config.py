@@ -606,6 +606,8 @@ HOST_CHECKS = {
     "single-link-multi-node": "heartbeats use only {device}, so a cable failure looks like a node failure: add a link "
     "on another interface",
     "ucast-missing": "no ucast line for {nodes}: add `{option} {device} ADDRESS` for each missing node",
+    "ucast-still-needed": "{address} belongs to {node}, which remains in the cluster. Give the old node's address with "
+    "--old-address",
     "ucast-too-few": Plural(
         "{lines} ucast line does not cover all {count} nodes: add one per node on each interface",
         "{lines} ucast lines do not cover all {count} nodes: add one per node on each interface",

@@ -170,6 +170,8 @@ MESSAGES: dict[str, str] = {
     "discard-done": "Restored version {version}. The edits are kept in {names}.",
     "config-has-edits": "Nothing was written: the configuration on {node} was edited by hand. Run `hbctl config "
     "apply` or `hbctl config discard` there first.",
+    "change-ha-cf-not-loaded": "Nothing was written: ha.cf on {node} has an edit that is not loaded, which affects: "
+    "{settings}. Undo that edit, or run `hbctl config apply` there first.",
     "config-changed-here": "Nothing was written: {by} has just changed the configuration ({command}). Review it and "
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "

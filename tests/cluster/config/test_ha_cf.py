@@ -181,3 +181,18 @@ def test_reload_with_a_mistyped_interface_is_refused() -> None:
         error = hbctl(c, "node1", "system reload")["error"]
         assert error["code"] == "restart-refused" and "ha.cf:3" in str(error)
         assert list_links(c, "node1") == {"mcast eth0 225.100.0.1 694 1 0"}
+
+
+@pytest.mark.slow
+def test_unloaded_link_edit_refuses_a_node_change_and_a_move() -> None:
+    with run_cluster(2) as c:
+        file = c.directory("node2", "config") / "ha.cf"
+        write_file(file, file.read_text().replace("225.100.0.1", "225.100.0.2"))
+        before = read_files(c, NODES[:2])
+        for node, command in (
+            ("node1", "node add node3 --no-copy"),
+            ("node2", "node add node3 --no-copy"),
+            ("node1", "group edit 192.168.100.100 --set 192.168.100.100/24/eth0 192.168.100.110/24/eth0"),
+        ):
+            assert hbctl(c, node, f"{command} --yes")["error"]["code"] == "change-ha-cf-not-loaded"
+        assert read_files(c, NODES[:2]) == before

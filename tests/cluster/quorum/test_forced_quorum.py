@@ -42,7 +42,7 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         assert c.hbctl("node2", "fence", "confirm", "node3").code == 0
         assert c.hbctl("node2", "node", "remove", "node3", "--yes").code == 1, "node1 may be running"
         assert c.hbctl("node2", "fence", "confirm", "node1").code == 0
-        change_membership(c, "node2", "remove", "node3")
+        assert "node-confirm-again" in change_membership(c, "node2", "remove", "node3", "--json")
         assert c.status("node2")["quorum"]["mode"] == "two-node"
         assert "alarm-forced-quorum" not in severities(c)
         c.wait_served(by="node2")

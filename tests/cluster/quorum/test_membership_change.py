@@ -73,6 +73,9 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
     with assert_no_split_brain(c):
         assert "node-remove-running" in c.hbctl("node1", "node", "remove", "node3", "--json").out
         assert c.hbctl("node3", "cluster", "stop").code == 0
+        for address in ("192.168.100.1", "192.168.100.2"):
+            refused = c.hbctl("node1", "node", "remove", "node3", "--old-address", address, "--yes", "--json")
+            assert refused.code == 1 and "ucast-still-needed" in refused.out, refused
         change_membership(c, "node1", "remove", "node3")
         wait_members(c, "node1", "node2")
         assert "node-nothing-to-cancel" in c.hbctl("node1", "node", "cancel", "--dry-run", "--json").out

@@ -28,13 +28,14 @@ def copy_config(c: Cluster, source: str, target: str) -> None:
             write_file(c.directory(target, "config") / name, file.read_text())
 
 
-def change_membership(c: Cluster, node: str, *args: str) -> None:
-    """Run `hbctl node ARGS --yes` on the node, and assert that it succeeds without interrupting the service."""
+def change_membership(c: Cluster, node: str, *args: str) -> str:
+    """Run `hbctl node ARGS --yes` on the node, and return its output. It must succeed and interrupt no service."""
     started = time.monotonic()
     result = c.hbctl(node, "node", *args, "--yes")
     assert result.code == 0, result
     assert args[0] != "remove" or f"{args[1]} is down" not in result.out, "a removed node is not expected to rejoin"
     assert_nothing_lost(c.report(started))
+    return result.out
 
 
 def _sees_online(c: Cluster, node: str, nodes: set[str]) -> bool:

@@ -12,14 +12,15 @@ from hbcore.admin.cluster_nodes import require_identity
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.provision import copy
 from hbcore.admin.provision.hosts import Host, adapt_files
-from hbcore.admin.provision.new_node import _detect_unicast_links
+from hbcore.admin.provision.new_node import _detect_unicast_links, _require_no_deferred_failover
 from hbcore.admin.provision.preflight import check_unicast_targets
 from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings, advise_on_profile
-from hbcore.api.errors import ControlError
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
 from hbcore.cli.output import print_lines, print_notice
 from hbcore.config.load import parse_draft
+from tests.support.tui.memory_cluster import healthy_status
 
 
 def make_files(nodes: str, links: str = "bcast eth0\n") -> dict[str, bytes]:
@@ -160,3 +161,13 @@ def test_line_from_another_host_cannot_erase_itself(capsys: pytest.CaptureFixtur
 def test_vm_profile_is_explained_for_virtual_servers(options: SetupOptions, codes: list[str]) -> None:
     hosts = [make_host(number, {}) for number in (1, 2, 3)]
     assert [message.code for message in advise_on_profile(options, hosts)] == codes
+
+
+def test_server_is_not_rebuilt_while_a_failover_is_deferred() -> None:
+    status = healthy_status()
+    waiting = replace(status.groups[0], prefer=["a.example", "b"], reasons=[make_message("why-takeover-delayed")])
+    with pytest.raises(ControlError) as refusal:
+        _require_no_deferred_failover(replace(status, groups=[waiting]), "a")
+    assert refusal.value.code == "node-failover-deferred"
+    _require_no_deferred_failover(replace(status, groups=[waiting]), "witness")
+    _require_no_deferred_failover(replace(status, groups=[replace(waiting, target_state="stopped")]), "a")

@@ -102,3 +102,17 @@ def test_intermediate_timing_can_coexist_with_both_sides() -> None:
             assert can_coexist(first, second)
             shortest_lease_ns = min(compute_lease_timing(timing).lease_ns for timing in (first, second))
             assert max(first.keepalive_ns, second.keepalive_ns) < shortest_lease_ns
+
+
+@pytest.mark.parametrize(
+    ("new", "changed"),
+    [
+        ("ucast eth0 10.0.0.2\nucast eth0 10.0.0.4\n", []),
+        ("ucast eth0 10.0.0.3\n", ["ucast eth0 10.0.0.2"]),
+        ("udpport 695\nucast eth0 10.0.0.2\n", ["ucast eth0 10.0.0.2"]),
+        ("ucast eth0 10.0.0.2\ninitdead 99\nping 10.0.0.9\nwatchdog /dev/watchdog\n", ["initdead", "ping", "watchdog"]),
+    ],
+)
+def test_node_change_may_only_add_links_and_remove_those_of_the_old_node(new: str, changed: list[str]) -> None:
+    node = make_node("a", "ucast eth0 10.0.0.2\nucast eth0 10.0.0.3\n", new)
+    assert node.list_changed_settings(["10.0.0.3"]) == changed

@@ -88,3 +88,9 @@ def test_removing_the_first_link_changes_no_port(links: str, added: tuple[str, .
     edited = edit_ha_cf(text, change)
     before, after = ({(link.media, link.port) for link in ha_cf.parse(each)[0].links} for each in (text, edited))
     assert after == before and "192.0.2.3" not in edited and edit_ha_cf(edited, change) == edited
+
+
+def test_replacement_keeps_the_link_to_an_address_that_it_takes_over() -> None:
+    links = "ucast eth0 192.0.2.1\nucast eth0 192.0.2.2\n"
+    change = NodeEdit("c", "a", ("eth0 192.0.2.1",), ("192.0.2.1",))
+    assert edit_ha_cf(f"{links}node a b\n", change) == f"{links}node b\nnode c\n"
