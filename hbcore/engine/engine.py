@@ -19,7 +19,7 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
-from hbcore.engine.membership.off import OFF_OVERRIDE
+from hbcore.engine.membership.off import OFF_OVERRIDE, relay_departures
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
@@ -344,6 +344,7 @@ class Engine:
             self._reset_caches()
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
+        relay_departures(self.state, now_ns)
         effects += replication.advance(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
         if stalled := self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):

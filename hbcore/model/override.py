@@ -18,7 +18,7 @@ class Override(Struct, frozen=True):
         restart   group    a requested restart and its progress (see `hbcore.engine.operator.restart`)
         clear     group    each new version clears the group's failures; "confirmed" also vouches for a failed stop
         forced    node     the incarnation on which quorum is forced
-        off       node     the incarnation that is confirmed to have ended
+        off       node     the incarnation that is confirmed to have ended; after "left:", by a clean shutdown
         no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
         no-sbd    node     "on" while the node reports that sbd is not running on it

@@ -3,6 +3,7 @@
 Silence proves nothing. There are four kinds of proof, and `PERMITS` says what each of them permits:
 
 - A *departure*: the peer's last heartbeat announced a clean shutdown of hbcored. Its machine may still be running.
+  It is *relayed* to the nodes that have missed it, but permits them only a takeover from that run of hbcored.
 - A *local* `Confirmation` was received by this node. Any heartbeat from the peer revokes it. A pair has no other kind.
 - A *replicated* `Confirmation` is an override, so that all voters agree on it. It covers one run of hbcored on the
   peer (its incarnation) and the earlier ones.
@@ -19,6 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import Struct
 
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.model.override import Override
 from hbcore.model.timing import WATCHDOG_RESET_NS
 
 if TYPE_CHECKING:
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from hbcore.engine.state import EngineState
 
 OFF_OVERRIDE = "off"  # its subject is a node, and its value the incarnation that is confirmed to be off
+_DEPARTED = "left:"  # before that value, it marks a relayed departure, which is no `Confirmation`
 
 
 class Confirmation(Struct, frozen=True):
@@ -73,6 +76,7 @@ class AcceptedProofs(NamedTuple):
     replicated: tuple[PeerState, ...]
     watchdog: tuple[PeerState, ...]
     departure_deadtimes: int = 0  # the minimum age of a departure
+    relayed: tuple[PeerState, ...] = ()  # a departure that only other nodes have heard
 
 
 _NEVER = ()
@@ -88,8 +92,8 @@ PERMITS = {
     # After a departure, DRBD keeps running, and the administrator may start a service.
     Purpose.ASSUME_POWERED_OFF: AcceptedProofs(_NEVER, _LOST + _LEFT,   _LOST + _LEFT,   _NEVER),
     Purpose.SKIP_FENCING:       AcceptedProofs(_NEVER, _ALWAYS,         _ALWAYS,         _NEVER),
-    # A node that departs releases its groups, so there is nothing to take from it.
-    Purpose.TAKE_OVER:          AcceptedProofs(_NEVER, _NEVER,          _SILENT,         _SILENT),
+    # A node that departs releases its groups, so there is nothing to take from it, unless that went unheard.
+    Purpose.TAKE_OVER:          AcceptedProofs(_NEVER, _NEVER,          _SILENT,         _SILENT, relayed=_SILENT),
     Purpose.TAKE_OVER_IN_PAIR:  AcceptedProofs(_NEVER, _ALWAYS,         _NEVER,          _NEVER),
     # The absent nodes may have restarted, and formed a majority of their own.
     Purpose.FORCE_QUORUM:       AcceptedProofs(_NEVER, _NEVER,          _SILENT + _LEFT, _NEVER),
@@ -111,7 +115,7 @@ def permits(
         purpose: The row of `PERMITS`.
         now_ns: The current time.
         group: The exclusive group concerned. Without one, the watchdog proves nothing.
-        incarnation: An incarnation of the peer, known from a vote, that a replicated confirmation must cover too.
+        incarnation: An incarnation of the peer, known from a vote, that a replicated proof must cover too.
     """
     accepted = PERMITS[purpose]
     contact = peer.state(now_ns)
@@ -120,6 +124,7 @@ def permits(
     return (
         (contact in accepted.local and peer.confirmation is not None)
         or (contact in accepted.replicated and is_replicated(state, peer, incarnation))
+        or (contact in accepted.relayed and is_departure_relayed(state, peer, incarnation))
         or (contact in accepted.watchdog and group is not None and _has_watchdog_fired(state, peer, group, now_ns))
     )
 
@@ -144,6 +149,31 @@ def is_departure_in_doubt(state: EngineState, peer: PeerView, now_ns: int) -> bo
         return False
     reports = (other.report for other in state.peers.values() if other.is_in_contact(now_ns))
     return any(bool(report.departures & _get_bit(state, peer)) != peer.left for report in reports)
+
+
+def relay_departures(state: EngineState, now_ns: int) -> None:
+    """Replicate each departure that a node in contact has missed, so that it can withdraw its votes."""
+    for peer in state.peers.values():
+        if not peer.left or is_departure_relayed(state, peer) or not is_departure_in_doubt(state, peer, now_ns):
+            continue
+        index = state.encode_vote(peer.name) - 1
+        others = (other for other in state.peers.values() if other.is_in_contact(now_ns))
+        if any(other.echo_age_ns(index) < state.lease.deadtime_ns for other in others):
+            continue  # that node has only just heard the departure, or hears that the peer is back
+        previous = state.overrides.get(OFF_OVERRIDE, peer.name)
+        version = previous.version + 1 if previous else 1  # the lowest, to spare a confirmation that is on its way
+        value = f"{_DEPARTED}{peer.incarnation}"
+        now_s = state.unix_s(now_ns)
+        state.overrides.merge([Override(OFF_OVERRIDE, peer.name, value, version, now_s, by=state.node_name)])
+
+
+def is_departure_relayed(state: EngineState, peer: PeerView, incarnation: int = 0) -> bool:
+    """True if a relayed departure covers both `incarnation` and the latest one that was heard.
+
+    False if neither is known, as after a boot, because the departure may then be of any age.
+    """
+    _, _, departed = state.overrides.value(OFF_OVERRIDE, peer.name).partition(_DEPARTED)
+    return departed.isdecimal() and 0 < max(incarnation, peer.incarnation) <= int(departed)
 
 
 def _get_bit(state: EngineState, peer: PeerView) -> int:

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import OwnershipLoss
+from hbcore.engine.membership import off
 from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -263,7 +264,7 @@ def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
             )
         else:
             was_owner = state.is_assigned_to_peer(group)
-        if was_owner and peer.state(now_ns) is PeerState.LOST:
+        if was_owner and peer.state(now_ns) is PeerState.LOST and not off.is_departure_relayed(state, peer):
             return name
     return ""
 

@@ -170,6 +170,7 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
     """Revoke the confirmation that a node is off once it is heard again, so that it must be fenced again if lost.
 
     If hbcored has not restarted on that node since, the confirmation was wrong, and an error is logged.
+    A relayed departure is revoked too.
     """
     for peer in state.peers.values():
         if state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:

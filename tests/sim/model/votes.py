@@ -164,7 +164,7 @@ class ExclusiveState(NamedTuple):
             started.
         requested_in: The incarnation that sent this heartbeat.
         current: Whether this heartbeat belongs to the node's current claim.
-        fenced: The latest incarnation that is confirmed to be powered off.
+        fenced: The latest incarnation that is confirmed to be powered off, or whose departure was relayed.
         up: The node's heartbeats in flight, as (incarnation, wants, belongs to the current claim).
         down: The voter's heartbeats in flight, as (vote granted, echoes the current claim).
     """

@@ -315,7 +315,6 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
             recovery.power_off_obstructing_node(victim)
             recovery.end_damping(victim)
         if world.now > operator_ns:
-            recovery.confirm_missed_departures(world)
             recovery.approve_takeovers(world)
             for peer in victim.peers:
                 if not peer.powered:

@@ -26,7 +26,6 @@ POLL_S = 0.25
 CONTACT_S = 2.5  # until `WorldHistory` counts nodes as being in contact
 OUTAGE_LIMIT_S = 150
 QUIET_LIMIT_S = 20
-CONFIRM_DELAY_S = 20  # a node that can fence has done so by then
 FALSE_OK_LIMIT_S = 25  # longer than the detection time of `HealthObserver`
 
 
@@ -61,13 +60,8 @@ def await_service(world: SimWorld) -> None:
     """
     strict = world.checker.strict
     assert strict is not None
-
-    def has_verdict() -> bool:
-        confirm_missed_departures(world)
-        return not strict.is_waiting
-
     run_until(world, lambda: is_all_served(world), CONTACT_S)
-    run_until(world, has_verdict, OUTAGE_LIMIT_S)
+    run_until(world, lambda: not strict.is_waiting, OUTAGE_LIMIT_S)
     run_until(world, lambda: not is_outage_unreported(world), FALSE_OK_LIMIT_S)
 
 
@@ -181,19 +175,6 @@ def stop_abandoned_services(world: SimWorld) -> None:
         released = {group.name for group in machine.config.groups if not group.exclusive} - kernel.records.keys()
         hidden = kernel.closed_services & history.nodes[machine].failed_stops
         kernel.services -= history.list_abandoned(machine) | {key for key in hidden if key[0] in released}
-
-
-def confirm_missed_departures(world: SimWorld) -> None:
-    """Confirm a departed server as off if a node has missed that, and keeps voting for it (docs/guide/limits.md)."""
-    states = {machine: machine.engine.state for machine in world.machines if machine.engine is not None}
-    observers = {peer.name: one for one, state in states.items() for peer in state.peers.values() if peer.left}
-    for absent in world.machines:
-        if absent.name not in observers or not absent.clean_exit or absent in states:
-            continue
-        for machine, state in states.items():
-            has_vote = any(group.exclusive and group.election.vote == absent.name for group in state.groups.values())
-            if has_vote and 0 < state.peers[absent.name].unreachable_since_ns < machine.now - CONFIRM_DELAY_S * SECOND:
-                observers[absent.name].run_command(CommandVerb.FENCE, absent.name)
 
 
 def approve_takeovers(world: SimWorld) -> None:

@@ -1,15 +1,16 @@
-"""An edit never fences a server that has left cleanly (docs/decisions/0047), on a simulated cluster."""
+"""A server that has left cleanly is neither fenced nor awaited (docs/decisions/0021 and 0047), in the simulator."""
 
 from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.membership import off
 from hbcore.engine.policy.admission import DEPARTURE_IN_DOUBT, find_refusal
-from hbcore.model.config import SECOND, ConfigVersion, GroupDef, Resource
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
 from hbcore.model.timing import PROFILES
 from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running
-from tests.support.sim.configs import DEVICE, with_fence_devices
+from tests.support.sim.configs import DEVICE, with_fence_devices, with_takeover_delay
 
 THREE, WITH_WITNESS = (
     replace(with_fence_devices(database_config(3, witnesses=count)), timing=PROFILES["vm"], version=ConfigVersion(1, 1))
@@ -112,3 +113,67 @@ def test_server_that_reboots_before_it_loads_the_edit_does_not_fence(delay_s: fl
     sim.run(delay_s)
     add_mail(sim, 1)
     assert_started_without_fencing(sim)
+
+
+def miss_departure(config: ClusterConfig, *, reboots: bool) -> MajoritySim:
+    """Let node1, the owner, leave while node3 is off or cut off, and bring node3 back."""
+    sim = MajoritySim(config)
+    sim.run(10)
+    assert nodes_running(sim) == ["node1"]
+    if reboots:
+        sim.node(3).power_off()
+    else:
+        sim.partition(3)
+    leave(sim, 1)
+    sim.run(10)
+    assert not nodes_running(sim)
+    if reboots:
+        boot(sim, 3)
+    sim.world.network.heal()
+    sim.run(10)
+    return sim
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+@pytest.mark.parametrize(
+    "config",
+    [WITH_WITNESS, THREE, replace(WITH_WITNESS, fencing=()), with_takeover_delay(WITH_WITNESS, MANUAL_TAKEOVER)],
+    ids=["witness", "server", "unfenced", "manual"],
+)
+def test_voter_that_missed_the_owners_departure_needs_no_fencing(config: ClusterConfig, reboots: bool) -> None:
+    sim = miss_departure(config, reboots=reboots)
+    assert nodes_running(sim) == ["node2"]
+    sim.run(FENCING_DUE_S)
+    assert not sim.checker.counts["fenced"]
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+def test_relayed_departure_permits_only_a_takeover_from_a_known_incarnation(reboots: bool) -> None:
+    sim = miss_departure(WITH_WITNESS, reboots=reboots)
+    witness = sim.node(3)
+    assert witness.engine is not None
+    state = witness.engine.state
+    permitted = [purpose for purpose in off.Purpose if off.permits(state, state.peers["node1"], purpose, witness.now)]
+    assert permitted == ([] if reboots else [off.Purpose.TAKE_OVER])
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+def test_relayed_departure_does_not_end_a_vote_for_a_later_incarnation(reboots: bool) -> None:
+    sim = MajoritySim(WITH_WITNESS)
+    sim.run(10)
+    assert sim.node(2).run_command("standby", "node2") == ""
+    sim.run(1)
+    leave(sim, 1)
+    sim.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    sim.node(1).power_off()
+    boot(sim, 1)
+    sim.run(FENCING_DUE_S)
+    assert nodes_running(sim) == ["node1"]
+    sim.partition(1)
+    if reboots:
+        reboot(sim, 3)
+    assert sim.node(2).run_command("online", "node2") == ""
+    sim.run(FENCING_DUE_S)
+    engine = sim.node(3).engine
+    assert engine is not None and engine.state.overrides.value(off.OFF_OVERRIDE, "node1")
+    assert nodes_running(sim) == ["node1"]
