@@ -352,7 +352,10 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     if group.is_owner and not is_vetoed and not delays_edit:
         return False
     report = peer.group_report(group.wire_id)
-    if contact is not PeerState.LOST and not is_vetoed and (report is None or report.state not in ACTIVE_STATES):
+    is_active = report is not None and report.state in ACTIVE_STATES
+    # The owner in a pair keeps a stopped group, and may start it at any time.
+    is_kept = not state.uses_majority and report is not None and report.ownership is OwnershipState.HOLDS
+    if contact is not PeerState.LOST and not (is_vetoed or is_active or is_kept):
         return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
         suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()

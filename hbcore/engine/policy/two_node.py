@@ -123,6 +123,8 @@ def _decide_as_owner(
 ) -> Verdict:
     peer = state.peer.name
     if _is_deaf(state, group, inputs, now_ns):
+        if group.phase is GroupPhase.IDLE:  # there is no stop that would end in a release
+            return HandOver(peer, OwnershipLoss.ONE_WAY_CLAIM)
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
     if row.action is TableAction.KEEP and _is_mute(state, group, inputs, now_ns):
         return HandOver(peer, "isolated-handover")

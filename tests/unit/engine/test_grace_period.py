@@ -299,6 +299,22 @@ def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
 
 
 @pytest.mark.system
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_stopped_group_starts_although_its_last_owner_receives_nothing(exclusive: bool) -> None:
+    config = with_fence_devices(PAIR if exclusive else with_ping_node(build_cluster(2)))
+    group = config.groups[0].name
+    sim = MajoritySim(config)
+    assert sim.node(1).run_command("group-stop", group=group) == ""
+    sim.run(2)
+    sim.world.network.firewalled.add(0)
+    sim.run(2 * GRACE_S)
+    assert resets(sim) == 0
+    assert sim.node(2).run_command("group-start", group=group) == ""
+    sim.run(2 * PAST_EVERY_DELAY_S)
+    assert (sim.owners(group), resets(sim)) == (["node2"], int(exclusive))
+
+
+@pytest.mark.system
 def test_owner_that_sends_nothing_gives_up_a_non_exclusive_group() -> None:
     sim = MajoritySim(with_ping_node(build_cluster(2)))
     sim.world.network.heartbeats_cut.add(("eth0", 0, 1))
