@@ -660,6 +660,7 @@ def on_stop_lifted(state: EngineState, group: Group, now_ns: int) -> None:
     """Probe an exclusive group that an operator has started, who may have run it here by hand since the last probe.
 
     The heartbeat that acknowledges the command therefore reports an unknown state, for which the start waits.
+    That heartbeat is awaited only for START_NOTICE_S by the wall clock, so a slow daemon or clock skew skips the wait.
     """
     if group.exclusive and group.phase is GroupPhase.IDLE and not group.is_owner and not state.is_witness:
         group.lifecycle.probe_for_stray_copies(now_ns)

@@ -149,8 +149,8 @@ def _list_outcomes(draft: Changeset) -> Iterator[ConfigFinding]:
     """Yield what a power loss would do to each group that the change affects."""
     if draft.has_errors or (config := parse_valid(draft.after)) is None:
         return
-    running = draft.rollout.status.groups if draft.rollout else []
-    locations = {group.name: group.node or "" for group in running}
+    groups = draft.rollout.status.groups if draft.rollout else []
+    locations = {group.name: group.node or "" for group in groups}
     for effect in draft.effects:
         if effect.kind in ("move", "start") and not effect.group:
             locations[effect.subject] = effect.to or effect.node or ""

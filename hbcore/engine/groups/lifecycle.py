@@ -695,13 +695,20 @@ class GroupLifecycle:
 
     def probe_for_stray_copies(self, now_ns: int) -> None:
         """Probe the services of an idle group whose status can reveal a stray copy. No node starts it meanwhile."""
-        for entry in self.resources:
-            is_watched = entry.is_expected_stopped and entry.resource.is_monitored and not entry.is_shared
-            if is_watched and entry.finding is None and entry.stop_evidence is not StopEvidence.UNVERIFIED:
-                entry.set_state(ResourcePhase.UNKNOWN, now_ns)
-                entry.op = 0
-                self.seeks_stray_copies = True
-                self.enter_phase(GroupPhase.PROBING, now_ns)
+        # A status that is known to be wrong or inconclusive would reveal nothing, and only block the start.
+        entries = [
+            entry
+            for entry in self.resources
+            if entry.is_expected_stopped and entry.resource.is_monitored and not entry.is_shared
+            if entry.finding is None and entry.stop_evidence is not StopEvidence.UNVERIFIED
+        ]
+        if not entries:
+            return
+        for entry in entries:
+            entry.set_state(ResourcePhase.UNKNOWN, now_ns)
+            entry.op = 0
+        self.seeks_stray_copies = True
+        self.enter_phase(GroupPhase.PROBING, now_ns)
 
     def advance(
         self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int, may_probe: bool = True

@@ -5,7 +5,8 @@ group, so it survives restarts and reaches nodes that join later. Its author tel
 
 - The node that it names writes it before each start, and withdraws it when it gives the group up of its own accord. A
   pair omits this, because the stored ownership of either node identifies the owner.
-- Another node writes it once the owner is lost. A delay counts from then, as it does for one without an author.
+- Another node writes it once the owner is lost. A delay counts from then.
+- It has `NO_AUTHOR` if the owner lost the group to an isolation or a maintenance. A delay counts from then too.
 - An operator writes it with `hbctl group start`, which approves the takeover.
 
 An owner that returns from a loss may have data that no other node has. With manual failover, it keeps the reservation
@@ -31,6 +32,7 @@ from hbcore.model.override import Override
 # Wait before recording a loss: if only this node has lost contact with the owner, the group is still running.
 CONFIRM_LOSS_DEADTIMES = 2
 RECOVERY = "recovery"  # `Override.reason` of a reservation that its node has renewed without having given the group up
+NO_AUTHOR = ""  # `Override.by` of a reservation that expires although its node may be up
 _CUT_OFF_LOSSES = (OwnershipLoss.LEASE_EXPIRED, OwnershipLoss.ISOLATED, OwnershipLoss.ONE_WAY_CLAIM)
 
 
@@ -90,7 +92,7 @@ def begin_delay(state: EngineState, group: Group, owner: str, now_ns: int) -> No
     The owner is not the author: that reservation would never end in a pair if it stayed up but could not run the group.
     """
     if owner and group.definition.takeover_delay_ns not in (0, MANUAL_TAKEOVER):
-        _reserve_if_free(state, group, owner, now_ns, by="")
+        _reserve_if_free(state, group, owner, now_ns, by=NO_AUTHOR)
 
 
 def _reserve_if_free(state: EngineState, group: Group, node: str, now_ns: int, *, by: str) -> None:

@@ -248,7 +248,7 @@ def _find_remaining_holder(state: EngineState, group: Group, now_ns: int, assume
     holder = locate_group(state, group, now_ns)
     if not holder or holder in assumed.lost:
         return ""
-    # A node of a pair keeps a group that it stops for an operator.
+    # A node of a pair keeps a group that it stops for an operator. Heartbeats lack the reason, so that is presumed.
     is_kept = not state.uses_majority and group.name in assumed.started and is_just_started(state, group, now_ns)
     if holder == state.node_name:
         return "" if group.phase is GroupPhase.STOPPING and not is_kept else holder

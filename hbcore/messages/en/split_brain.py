@@ -77,8 +77,8 @@ MESSAGES: dict[str, str] = {
     "repairing the network, or fencing {victim}. Groups in maintenance are not stopped.",
     "split-stop-idle": "{victim} runs no groups, and {survivor} keeps running. No service is interrupted.",
     "split-fence": "Fence {victim}",
-    "split-fence-effect": ("{victim} is fenced immediately; unsaved data is lost. {survivor} then runs all groups."),
-    "split-fence-quorum": ("{victim} is fenced immediately. Exclusive groups waiting for it start on the other side."),
+    "split-fence-effect": "{victim} is fenced immediately; unsaved data is lost. {survivor} then runs all groups.",
+    "split-fence-quorum": "{victim} is fenced immediately. Exclusive groups waiting for it start on the other side.",
     "split-confirm-off": "Power off {victim} manually, then confirm",
     "split-confirm-off-effect": "{victim} has no fence device. Confirm only after verifying that it is off: "
     "{survivor} then takes over all groups, and both nodes would write if {victim} were still running.",
