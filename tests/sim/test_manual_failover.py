@@ -110,9 +110,10 @@ def test_preview_of_a_takeover_announces_its_fencing(topology: str, group: str) 
 
 
 @pytest.mark.parametrize("failback", [False, True])
-@pytest.mark.parametrize("nodes", [2, pytest.param(3, marks=pytest.mark.slow)])
-def test_preview_of_online_announces_the_fencing_of_a_lost_owner(nodes: int, failback: bool) -> None:
-    config = with_fence_devices(with_ping_node(build_cluster(nodes, witnesses=nodes - 2, exclusive_groups=1)))
+@pytest.mark.parametrize(("nodes", "exclusive"), [(2, True), (2, False), pytest.param(3, True, marks=pytest.mark.slow)])
+def test_preview_of_online_announces_the_fencing_of_a_lost_owner(nodes: int, exclusive: bool, failback: bool) -> None:
+    config = with_ping_node(build_cluster(nodes, witnesses=nodes - 2, exclusive_groups=int(exclusive)))
+    config = replace(with_fence_devices(config), trusts_arp=exclusive)
     sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=failback),)))
     survivor = sim.node(1)
     assert survivor.run_command("standby", "node1") == ""

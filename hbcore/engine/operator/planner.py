@@ -298,7 +298,7 @@ def _build_failback_step(
     """
     location = locate_group(state, group, now_ns)
     is_lost = location in state.peers and state.peers[location].state(now_ns) is PeerState.LOST
-    if is_lost and group.exclusive and location in state.config.fenceable_nodes:
+    if is_lost and state.needs_off_proof(group) and location in state.config.fenceable_nodes:
         return None
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
