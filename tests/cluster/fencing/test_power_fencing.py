@@ -14,8 +14,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, alarms, assert_no_split_brain, event_codes, until, write_file
+from tests.support.cluster.database import DROP_INPUT
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
+    HOST,
+    alarms,
+    assert_no_split_brain,
+    event_codes,
+    stop_hbcored,
+    until,
+    write_file,
+)
 from tests.support.cluster.web_site import (
     DATABASE_TIMEOUT_S,
     FAST_MONITOR,
@@ -37,15 +46,16 @@ fencing:
   node1: {{agent: fence_lab, port: {port}, action: off}}
   node2: {{agent: fence_lab}}
 """
+VM_YAML = YAML.replace("timing: {{grace: 2}}", "profile: vm")
 INSTALL_AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 
 
-def start_with_fencing(c: Cluster, nodes: Sequence[str], port: str = "node1") -> None:
+def start_with_fencing(c: Cluster, nodes: Sequence[str], port: str = "node1", yaml: str = YAML) -> None:
     """Start the nodes with fencing configured and the agent installed, and wait until node1 serves."""
     for node in nodes:
         write_file(c.directory(node, "config") / "ha.cf", HA_CF.format(nodes=" ".join(nodes)))
         write_file(c.directory(node, "config") / "haresources", WEB)
-        write_file(c.directory(node, "config") / "hbcore.yaml", YAML.format(port=port))
+        write_file(c.directory(node, "config") / "hbcore.yaml", yaml.format(port=port))
     c.start()
     for node in nodes:
         assert c.run(node, *INSTALL_AGENT).code == 0
@@ -84,11 +94,39 @@ def test_frozen_owner_is_fenced_and_its_exclusive_group_fails_over(c: Cluster) -
 @pytest.mark.system
 def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
     start_with_fencing(c, list(c.ready["nodes"]))
-    firewall = "add table inet oops; add chain inet oops input { type filter hook input priority 0; policy drop; }"
     with assert_no_split_brain(c):
-        assert c.run("node1", "nft", firewall).code == 0
+        assert c.run("node1", "nft", DROP_INPUT).code == 0
         c.wait_served(by="node2")
         assert event_codes(c, "node2").count("fencing-one-way") == event_codes(c, "node2").count("fenced") == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("exclusive", [True, False])
+def test_stopped_group_starts_although_its_last_owner_drops_all_input(exclusive: bool) -> None:
+    nodes = ("node1", "node2")
+    with Cluster(nodes=nodes) as c:
+        start_with_fencing(c, nodes, yaml=VM_YAML if exclusive else VM_YAML.replace("true", "false"))
+        assert c.hbctl("node1", "group", "stop", VIP, "--yes", "--wait").code == 0
+        assert c.run("node1", "nft", DROP_INPUT).code == 0
+        until(lambda: any(node["contact"] == "one-way" for node in c.status("node2")["nodes"]))
+        print(c.hbctl("node2", "group", "start", VIP, "--yes"))
+        until(lambda: "group-started" in event_codes(c, "node2"), 90)
+        c.wait_served(by="node2")
+        assert event_codes(c, "node2").count("fenced") == int(exclusive)
+
+
+@pytest.mark.slow
+def test_owner_that_stops_while_the_witness_is_off_is_replaced_without_fencing() -> None:
+    nodes = ("node1", "node2", "node3")
+    with Cluster(nodes=nodes) as c:
+        start_with_fencing(c, nodes, yaml=VM_YAML + "witness: [node3]\n")
+        c.power_off("node3")
+        until(lambda: any(node["contact"] == "lost" for node in c.status("node2")["nodes"]))
+        stop_hbcored(c, "node1")
+        c.power_on("node3")
+        until(lambda: "group-started" in event_codes(c, "node2"), 90)
+        c.wait_served(by="node2")
+        assert "fencing" not in event_codes(c, "node2")
 
 
 @pytest.mark.system
