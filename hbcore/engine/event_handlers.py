@@ -303,7 +303,8 @@ def is_relevant(state: EngineState, event: AddressObserved) -> bool:
     groups = (group for group in state.groups.values() if event.ip in group.address_probe.ips)
     return any(
         group.phase is GroupPhase.CLAIMING
-        or (group.holds_lease and (event.kind == "announce" or _is_probe_by_lost_peer(state, event)))
+        or (group.holds_lease and event.kind == "announce")
+        or ((group.holds_lease or group.is_owner) and _is_probe_by_lost_peer(state, event))
         for group in groups
     )
 

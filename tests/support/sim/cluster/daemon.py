@@ -197,7 +197,9 @@ class SimDaemon:
         machine = self.machine
         if machine.now >= self._clock_due_ns:
             self._poll_wall_clock()
-        events = tuple(self.event_queue)
+        events = tuple(
+            event for event in self.event_queue if type(event) is not AddressObserved or self.engine.is_relevant(event)
+        )
         self.event_queue.clear()
         if self._batcher is not None:
             self._batcher.on_step(events)
