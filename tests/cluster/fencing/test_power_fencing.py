@@ -109,7 +109,7 @@ def test_stopped_group_starts_although_its_last_owner_drops_all_input(exclusive:
         assert c.hbctl("node1", "group", "stop", VIP, "--yes", "--wait").code == 0
         assert c.run("node1", "nft", DROP_INPUT).code == 0
         until(lambda: any(node["contact"] == "one-way" for node in c.status("node2")["nodes"]))
-        print(c.hbctl("node2", "group", "start", VIP, "--yes"))  # node1 cannot acknowledge it
+        c.hbctl("node2", "group", "start", VIP, "--yes")  # node1 cannot acknowledge it
         until(lambda: "group-started" in event_codes(c, "node2"), 90)
         c.wait_served(by="node2")
         assert event_codes(c, "node2").count("fenced") == int(exclusive)

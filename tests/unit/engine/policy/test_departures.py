@@ -134,6 +134,7 @@ def miss_departure(config: ClusterConfig, *, reboots: bool) -> MajoritySim:
     return sim
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("reboots", [False, True])
 @pytest.mark.parametrize(
     "config",
