@@ -1,9 +1,9 @@
 """Answer whether a peer is off, or otherwise known to run nothing.
 
-Silence proves nothing. There are four kinds of proof, and `PERMITS` says what each of them permits:
+Silence proves nothing. There are five kinds of proof, and `PERMITS` says what each of them permits:
 
 - A *departure*: the peer's last heartbeat announced a clean shutdown of hbcored. Its machine may still be running.
-  It is *relayed* to the nodes that have missed it, but permits them only a takeover from that run of hbcored.
+- A *relayed* departure was heard only by other nodes. It covers that run of hbcored, and permits only a takeover.
 - A *local* `Confirmation` was received by this node. Any heartbeat from the peer revokes it. A pair has no other kind.
 - A *replicated* `Confirmation` is an override, so that all voters agree on it. It covers one run of hbcored on the
   peer (its incarnation) and the earlier ones.
@@ -75,8 +75,8 @@ class AcceptedProofs(NamedTuple):
     local: tuple[PeerState, ...]
     replicated: tuple[PeerState, ...]
     watchdog: tuple[PeerState, ...]
+    relayed: tuple[PeerState, ...] = ()
     departure_deadtimes: int = 0  # the minimum age of a departure
-    relayed: tuple[PeerState, ...] = ()  # a departure that only other nodes have heard
 
 
 _NEVER = ()
@@ -161,7 +161,7 @@ def relay_departures(state: EngineState, now_ns: int) -> None:
         if any(other.echo_age_ns(index) < state.lease.deadtime_ns for other in others):
             continue  # that node has only just heard the departure, or hears that the peer is back
         previous = state.overrides.get(OFF_OVERRIDE, peer.name)
-        version = previous.version + 1 if previous else 1  # the lowest, to spare a confirmation that is on its way
+        version = previous.version + 1 if previous else 1  # the lowest, so that a confirmation normally prevails
         value = f"{_DEPARTED}{peer.incarnation}"
         now_s = state.unix_s(now_ns)
         state.overrides.merge([Override(OFF_OVERRIDE, peer.name, value, version, now_s, by=state.node_name)])

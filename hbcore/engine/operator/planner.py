@@ -1056,7 +1056,7 @@ def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
         if (
             state.uses_majority
             and group.address_probe.peer_host_answered
-            and not off.permits(state, state.peers[node], Purpose.TAKE_OVER, now_ns)
+            and not off.is_replicated(state, state.peers[node])
         ):
             base_ips = abbreviate_names(group.address_probe.peer_base_ips)
             raise CommandRefusedError("fence-vip-responds", node=node, group=group.name, ip=base_ips)
