@@ -249,6 +249,8 @@ class SystemdDriver:
                 return
             if not await self._read_property(unit, "ExecStop", "Service"):
                 return
+            if (await self._read_property(unit, "SubState")).startswith("auto-restart"):  # the start has failed
+                return
             await asyncio.sleep(PENDING_POLL_S)
 
     async def _end_processes(self, unit: str, grace_s: float) -> None:
