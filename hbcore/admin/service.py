@@ -101,7 +101,7 @@ def can_add_alias() -> bool:
     return not has_systemd() or read_unit_property("ActiveState") in ("inactive", "failed")
 
 
-def is_stopping() -> bool:
+def has_stop_job() -> bool:
     """True if systemd is stopping the unit. A start then waits for that."""
     return has_systemd() and _has_job("stop")
 

@@ -28,7 +28,7 @@ VALID = [
     "groups: {g: {exclusive: 'no', failover: after 5m, runs_with: a, starts_after: [a, b]}}",
     "groups: {g: {hooks: {active: [a, {run: b, timeout: 2m}]}}}",
     "groups: {g: {resources: {r: {monitor_interval: never, restarts: 0, check: {tcp: 'a:1'}, params: {mode: 0755}}}}}",
-    "fencing: {n: [{together: [{agent: fence_apc, port: 1}]}, {agent: fence_apc, action: off}]}",
+    "fencing: {n: [{together: [{agent: fence_apc, port: 1}, {agent: fence_wti}]}, {agent: fence_apc, action: off}]}",
 ]
 INVALID = [
     "profiel: vm",

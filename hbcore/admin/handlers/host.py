@@ -181,7 +181,7 @@ def _plan_install(
 @plan_change.register
 def plan_start(request: StartDaemon, context: AdminContext) -> ChangePlan:
     node = get_local_node_name()
-    start = not service.find_pid() or service.is_stopping()
+    start = not service.find_pid() or service.has_stop_job()
     enable = request.enable and not is_enabled_at_boot(service.UNIT_NAME)
     if start or enable:
         service.check_unit()

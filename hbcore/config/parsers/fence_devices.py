@@ -65,7 +65,7 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
     for node, value in nodes.items():
         batch_numbers = itertools.count(1)
         for entry in value.value if isinstance(value, yaml.SequenceNode) else [value]:
-            members = _get_batch_members(entry)
+            members = _parse_batch_members(entry, report)
             batch = next(batch_numbers) if members else 0
             devices += [
                 device
@@ -83,10 +83,12 @@ def needs_power_declaration(agent: str) -> bool:
     return agent not in (*POWER_AGENTS, *DISK_AGENTS, *FABRIC_AGENTS, *PASSIVE_AGENTS)
 
 
-def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
+def _parse_batch_members(entry: yaml.Node, report: ProblemReport) -> list[yaml.Node]:
     """Return the fence devices in a `together` entry, which must all succeed, or [] for a single device."""
     for key, value in entry.value if isinstance(entry, yaml.MappingNode) else ():
         if key.value == TOGETHER and isinstance(value, yaml.SequenceNode):
+            if len(entry.value) > 1 or len(value.value) < 2:  # an outlet is probably outside the list
+                report.error(get_line(key), "fencing-together")
             return list(value.value)
     return []
 

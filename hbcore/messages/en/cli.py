@@ -87,7 +87,7 @@ MESSAGES: dict[str, str] = {
     "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because its name does not resolve to "
     "any of their addresses. Use --old-address IP",
     "node-failover-deferred": "{group} is waiting for its lost node, and could start on the new host without its data. "
-    "First run `hbctl group start {group}` to fail over, or `hbctl group stop {group}`",
+    "First run `hbctl group start {group}` to fail over",
     "node-confirm-again": "{node} no longer counts as fenced, so exclusive groups may be unmonitored. If it is still "
     "off, run `hbctl fence confirm {node}` again",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "

@@ -493,6 +493,8 @@ YAML = {
     "both",
     "fencing-storage-duplicate": "{node} can have only one storage fence device: list all its disks there, separated "
     "by commas",
+    "fencing-together": "`together` takes a list of two or more devices, and no other key beside it: put each device "
+    "in that list, with all its settings",
     "fencing-value": "{option} requires a single-line value",
     "alerts-to": "`to` takes one or more alert URLs, such as "
     "mailto://relay.example.com/ops@example.com?from=cluster@example.com, or the absolute path of a file with URLs",

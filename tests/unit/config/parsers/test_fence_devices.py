@@ -63,6 +63,8 @@ def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
     ("line", "code"),
     [
         ("node1: {ip: 10.0.0.11}", "fencing-agent"),
+        ("node1: {action: off, together: [{agent: fence_apc}, {agent: fence_wti}]}", "fencing-together"),
+        ("node1: [{agent: fence_apc}, {together: [{agent: fence_wti}]}]", "fencing-together"),
         ("node1: {agent: ipmi}", "fencing-agent"),
         ("node1: fence_ipmilan", "yaml-not-mapping"),
         ("node1: {agent: fence_apc, password: x}", "fencing-secret"),
