@@ -672,7 +672,7 @@ class FenceDevice(Struct, frozen=True):
         node: The node that the device fences.
         secrets: (option, path) pairs for options whose value is read from a file, as in `Resource.secrets`.
         reboot: Power the node on again after fencing it.
-        batch: Devices with the same non-zero number must all be off at the same time, e.g. redundant power supplies.
+        batch: A node's devices with the same non-zero number must all be off at once, e.g. redundant power supplies.
     """
 
     node: str

@@ -277,7 +277,7 @@ def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
     """Split devices, in order, into batches that must be off at the same time, e.g. redundant power supplies."""
     batches: list[list[FenceDevice]] = []
     for device in devices:
-        if device.batch and batches and batches[-1][0].batch == device.batch:
+        if device.batch and batches and (batches[-1][0].node, batches[-1][0].batch) == (device.node, device.batch):
             batches[-1].append(device)
         else:
             batches.append([device])
