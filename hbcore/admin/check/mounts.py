@@ -18,6 +18,7 @@ from hbcore.config.mounts import (
     is_network_share,
     iter_boot_mounts,
     iter_mounts,
+    mounts_block_device,
     to_device_path,
 )
 from hbcore.config.parsers.constraints import list_primary_chain
@@ -106,7 +107,7 @@ def find_mistyped_fstypes(config: ClusterConfig) -> tuple[Problem, ...]:
 def find_confusable_devices(
     config: ClusterConfig, agents: Mapping[str, Path], root: Path = ROOT
 ) -> tuple[Problem, ...]:
-    """Reject a device whose agent would also unmount one with a longer name, such as /dev/sdb10 with /dev/sdb1.
+    """Reject a mount whose stop also removes another: of its device, or of a longer name, as sdb10 is for sdb1.
 
     That is harmless only if the other one always stops first. `agents` has the path of each resource kind.
     """
@@ -116,20 +117,38 @@ def find_confusable_devices(
     sources |= configured
     for group in config.groups:
         for index, resource in enumerate(group.resources):
-            device = configured.get(find_mount_point(resource))
-            if not device or resource.kind not in agents:
+            mount_point = find_mount_point(resource)
+            if resource.filesystem is None or resource.kind not in agents:
                 continue
             search = _DEVICE_SEARCH.search(read_text(agents[resource.kind], _MAX_AGENT_BYTES))
             if search is None:
                 continue
-            longer_name = re.compile(re.escape(device) + (r"\W" if search["whole_word"] else "."))
             stopped_first = set(map(find_mount_point, _iter_later_resources(config, group, index)))
+            if others := _list_mounts_of_same_disk(config, resource) - stopped_first - {mount_point}:
+                findings.error(group.location.line, "disk-mounted-again", directory=mount_point, other=min(others))
+            device = configured.get(mount_point)
+            if not device:
+                continue
+            longer_name = re.compile(re.escape(device) + (r"\W" if search["whole_word"] else "."))
             for directory, other in sources.items():
                 if longer_name.match(other) and directory not in stopped_first:
                     findings.error(
                         group.location.line, "disk-name-prefix", device=device, other=other, directory=directory
                     )
     return findings.finish()
+
+
+def _list_mounts_of_same_disk(config: ClusterConfig, resource: Resource) -> set[str]:
+    """Return where the groups mount the disk of a Filesystem resource. The agent exempts `bind`, but not `rbind`."""
+    disks = {
+        find_mount_point(other): os.path.realpath(path)
+        for group in config.groups
+        for other in group.resources
+        if other.filesystem and mounts_block_device(other) and (path := to_device_path(other.filesystem[0]))
+    }
+    if "rbind" in resource.mount_options and "bind" not in resource.mount_options:
+        return set(filter(Path(resource.parameters.get("device", "")).is_relative_to, disks))
+    return {directory for directory, disk in disks.items() if disk == disks.get(find_mount_point(resource))}
 
 
 def _iter_later_resources(config: ClusterConfig, group: GroupDef, index: int) -> Iterator[Resource]:

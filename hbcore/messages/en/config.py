@@ -629,6 +629,8 @@ HOST_CHECKS = {
     "that line",
     "disk-name-prefix": "when the Filesystem agent unmounts {device}, it also unmounts {directory} on {other}, "
     "whose name begins the same way: rename a device, mount {other} later in the same group, or use a mount unit",
+    "disk-mounted-again": "when the Filesystem agent unmounts {directory}, it also unmounts {other}, which is on the "
+    "same disk: mount the disk once and its directories with the option `bind`, or use mount units",
     "mount-point-duplicate": "{group} and {other} both mount {directory}, so stopping one would unmount it for the "
     "other: use different directories, or merge the groups",
     "mount-point-nested": "{directory} of {group} would be hidden or unmounted together with {parent} of {other}: use "

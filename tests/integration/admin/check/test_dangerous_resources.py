@@ -160,6 +160,24 @@ def test_device_whose_stop_unmounts_another_is_refused(
     assert [problem.code for problem in problems] == (["disk-name-prefix"] if is_refused else [])
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "is_refused"),
+    [
+        ("/dev/sdx::/a::btrfs::subvol=a mail", "/dev/sdx::/b::btrfs::subvol=b", True),
+        ("-Ldata::/a", "/dev/disk/by-label/data::/b", True),
+        ("/dev/sdx::/a", "/a/files::/b::none::rbind", True),
+        ("/dev/sdx::/a", "/a/files::/b::none::bind", False),
+        ("nas:/data::/a::nfs", "nas:/data::/b::nfs", False),
+        ("tmpfs::/a::tmpfs", "tmpfs::/b::tmpfs", False),
+    ],
+)
+def test_second_mount_of_a_disk_is_refused(tmp_path: Path, first: str, second: str, is_refused: bool) -> None:
+    (tmp_path / "agent").write_text('list_mounts | grep -w "$mount_disk"')
+    config = parse_valid("", "", f"node1 Filesystem::{first} Filesystem::{second} files\n")
+    problems = mounts.find_confusable_devices(config, {"Filesystem": tmp_path / "agent"}, tmp_path)
+    assert [problem.code for problem in problems] == (["disk-mounted-again"] if is_refused else [])
+
+
 def test_boot_mounted_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()
