@@ -50,6 +50,7 @@ KNOWN_FSTYPES = frozenset(
         "lustre",
         "nfs",
         "nfs4",
+        "none",
         "ntfs",
         "ntfs3",
         "ocfs2",

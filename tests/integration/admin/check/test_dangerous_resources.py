@@ -194,7 +194,7 @@ def test_boot_mounted_disks_are_reported(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("kind", "told"),
-    [("etc4", ("mount-fstype-near", "ext4")), ("wekafs", ("mount-fstype", "")), ("erofs", None), ("xfs", None)],
+    [("etc4", ("mount-fstype-near", "ext4")), ("wekafs", ("mount-fstype", "")), ("erofs", None), ("none", None)],
 )
 def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told: tuple[str, str] | None) -> None:
     """Otherwise the mistake would show only at a takeover, possibly months later.
