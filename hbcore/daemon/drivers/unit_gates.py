@@ -85,7 +85,7 @@ class UnitGateDriver:
     async def _poll(self, definitions: Sequence[GroupDef]) -> None:
         self._units = await asyncio.to_thread(map_units, definitions, self._paths)
         fstab = await asyncio.to_thread(read_text, FSTAB)
-        gates = plan_gates(definitions, self._units) | plan_mount_gates(definitions, fstab)
+        gates = plan_gates(definitions, self._units) | await asyncio.to_thread(plan_mount_gates, definitions, fstab)
         warnings = await self._install(gates) if self._owns_gates else []
         if self._changed.is_set():
             return

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from msgspec.structs import replace
 
 from hbcore.config.parsers.haresources import parse_unit
@@ -86,3 +88,10 @@ def test_fstab_entry_of_an_exclusive_group_is_neither_checked_nor_mounted() -> N
 def test_name_whose_gate_would_apply_to_other_units_is_refused() -> None:
     for name in ("postgresql@", "systemd-.service"):
         assert not isinstance(parse_unit(name), Resource)
+
+
+def test_mount_gates_follow_a_symbolic_link(tmp_path: Path) -> None:
+    link = tmp_path / "data"
+    link.symlink_to("/srv/pg")
+    gates = plan_mount_gates([make_group(make_mount(str(link)))], f"/dev/sdb {link} ext4 defaults 0 2")
+    assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
