@@ -24,6 +24,7 @@ from hbcore.config.mounts import (
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import ROOT, list_mounts, read_text
+from hbcore.host.storage.block_devices import find_block_device, is_mount_of
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
 
 # How the Filesystem agent selects the other mounts of its device, which its stop unmounts too (`list_bindmounts`).
@@ -229,18 +230,10 @@ def find_other_device(device: str, directory: str) -> str:
     path = Path(to_device_path(device))
     if is_network_share(device):
         return "" if is_network_share(source) or mounted.fstype == "autofs" else source
-    if not path.is_block_device():
+    disk = find_block_device(str(path))
+    if disk is None:
         return source if path.is_relative_to("/dev") and not path.exists() else ""
-    if not Path(source).is_block_device():
-        return source
-    members = _list_btrfs_members(Path(source)) or [Path(source)]
-    return "" if any(member.stat().st_rdev == path.stat().st_rdev for member in members) else source
-
-
-def _list_btrfs_members(device: Path) -> list[Path]:
-    """Return all devices of the mounted Btrfs file system that contains `device`. Any of them can name it."""
-    entries = Path("/sys/fs/btrfs").glob(f"*/devices/{device.resolve().name}")
-    return [Path("/dev", member.name) for entry in entries for member in entry.parent.iterdir()]
+    return "" if is_mount_of(mounted, disk) else source
 
 
 def _read_boot_mounts(fstab: Path) -> tuple[set[str], set[str]]:

@@ -18,6 +18,7 @@ from hbcore.config.mounts import (
     CLUSTER_FILE_SYSTEMS,
     FSTAB,
     find_mount_point,
+    is_network_share,
     is_writable_local_mount,
     iter_boot_mounts,
     to_device_path,
@@ -29,7 +30,7 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
-from hbcore.host.procfs import list_directory, list_mounts, read_text
+from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_text
 from hbcore.host.storage import block_devices
 from hbcore.host.storage.block_devices import BlockDevice, ClaimResult, DiskClaim, find_block_device
 from hbcore.host.timer_alignment import sleep_until_tick
@@ -42,6 +43,8 @@ HELPER_TIMEOUT_S = 5.0  # a helper that takes longer to answer or to exit is stu
 RELEASE_RETRY_S = 0.5
 CLAIM_RETRY_S = 5.0
 CLAIM_POLL_INTERVAL_S = 1.0  # short, because a detached disk keeps its kernel name for as long as it is open
+_SHARE_TYPES = ("nfs", "nfs4", "cifs", "smb3")
+_LOOP_OPTIONS = ("loop", "offset=", "sizelimit=")  # mount(8) puts a loop device on top of the named one
 
 
 class BusyDisk(Struct, frozen=True):
@@ -128,11 +131,13 @@ class ReleaseCheck:
     async def verify(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
         """Return the agent's result, or a failure if the file system has been unmounted but not released.
 
-        A successful stop waits for the release until its timeout.
+        A successful stop waits for the release until its timeout. A status fails if another device is mounted.
         """
         resource = run.resource
         if run.operation == "status" and result.outcome in NOT_RUNNING_OUTCOMES:
             return await self._verify_manual_stop(run, result)
+        if run.operation == "status" and result.outcome in RUNNING_OUTCOMES and (detail := self._check_mount(resource)):
+            return OperationFinished(run.op, OperationOutcome.FAILED, detail, result.duration_ns)
         if not _needs_release(run) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
             return result
         if run.operation != "stop":
@@ -149,6 +154,19 @@ class ReleaseCheck:
             return OperationFinished(run.op, OperationOutcome.FAILED, detail, clock.now_ns() - began_ns)
         self._forget(resource)
         return result
+
+    def _check_mount(self, resource: Resource) -> str:
+        """Like `_describe_wrong_mount`, but a device that was accepted remains so, wherever its name leads by now."""
+        directory = find_mount_point(resource)
+        mount = _find_mount(directory)
+        if mount is None and directory and get_protected_device(resource):
+            mount = _find_mount(os.path.realpath(directory))  # the agent has just resolved it, so this does not hang
+        if mount is not None and (accepted := self._mounted.get(resource.instance_name)):
+            device = find_block_device(accepted)
+            # Btrfs can replace its devices while it is mounted.
+            if device is None or mount.fstype == "btrfs" or block_devices.is_mount_of(mount, device):
+                return ""
+        return _describe_wrong_mount(resource, mount)
 
     async def _verify_manual_stop(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
         """Fail a probe that would replace the stop of a file system which the kernel still lists as mounted.
@@ -227,6 +245,32 @@ class ReleaseCheck:
             (self._directory / resource.instance_name).unlink()
 
 
+def _find_mount(directory: str) -> MountEntry | None:
+    """Return the topmost mount on a directory, or None."""
+    if not directory:
+        return None
+    return {mount.directory: mount for mount in list_mounts()}.get(directory.replace(" ", r"\040"))
+
+
+def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
+    """Return a message if `mount` is certainly not the disk or share of a Filesystem resource; otherwise "".
+
+    The agent of Debian 12 takes any mount on its directory for its own.
+    """
+    if mount is None or resource.filesystem is None:
+        return ""
+    name, directory, fstype = resource.filesystem
+    uses_loop = any(option.startswith(_LOOP_OPTIONS) for option in resource.mount_options)
+    if fstype in _SHARE_TYPES and is_network_share(name):
+        is_wrong = mount.source.startswith("/dev/")
+    elif uses_loop or _resolve_device(get_protected_device(resource)) is None:
+        is_wrong = False
+    else:
+        is_diskless = mount.fstype in (*_SHARE_TYPES, "tmpfs")
+        is_wrong = is_diskless or block_devices.is_on_other_disk(mount, to_device_path(name))
+    return coded("disk-wrong-mount", device=name, directory=directory, other=mount.source) if is_wrong else ""
+
+
 def _find_mount_source(resource: Resource) -> str:
     """Return what is mounted on the resource's directory; "" if nothing is, or a cluster file system."""
     sources = {mount.directory: mount.source for mount in list_mounts() if mount.fstype not in CLUSTER_FILE_SYSTEMS}
@@ -295,14 +339,18 @@ class StandbyClaims:
         self._claims = {disk: claim for disk, claim in self._claims.items() if claim.is_active}
 
     def find_start_error(self, run: RunOperation) -> str:
-        """Return a message if a start could mount a clone of the disk, or would reuse a stale mount; or else "".
+        """Return a message if a start could use a clone of the disk, another device or a stale mount; or else "".
 
         All mounts of a device share one cache, so one that has missed another node's writes would corrupt the new one.
         """
+        if run.operation != "start":
+            return ""
+        if detail := _describe_wrong_mount(run.resource, _find_mount(find_mount_point(run.resource))):
+            return detail
         disk = StandbyDisk(run.group, get_protected_device(run.resource))
-        if run.operation == "start" and block_devices.is_ambiguous(to_device_path(disk.device)):
+        if block_devices.is_ambiguous(to_device_path(disk.device)):
             return coded("disk-ambiguous", device=disk.device)
-        if run.operation != "start" or disk not in self._stale:
+        if disk not in self._stale:
             return ""
         device = _resolve_device(disk.device)
         if device is not None and run.group in self._groups and block_devices.is_mounted(device):

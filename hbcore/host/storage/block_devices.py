@@ -20,7 +20,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore import python_argv
-from hbcore.host.procfs import ROOT, list_directory, list_mounts, list_processes, read_text
+from hbcore.host.procfs import ROOT, MountEntry, list_directory, list_mounts, list_processes, read_text
 
 _PLAIN_DISK = re.compile(r"(sd|vd|xvd|ubd)[a-z]+|nvme\d+n\d+|loop\d+")
 _MULTIPATH_PREFIXES = ("sd", "nvme")  # multipath.conf(5): the other plain disks are blacklisted by default
@@ -209,11 +209,39 @@ def find_holder(device: BlockDevice) -> Holder | None:
 
 def find_mount_directory(device: BlockDevice, pid: str) -> str:
     """Return a mount point of the device in the mount namespace of a process, or ""."""
-    for mount in list_mounts(pid=pid):
-        is_btrfs_source = mount.fstype == "btrfs" and find_block_device(mount.source) == device  # its number is virtual
-        if is_btrfs_source or mount.device_number == f"{os.major(device.number)}:{os.minor(device.number)}":
-            return mount.directory
-    return ""
+    return next((mount.directory for mount in list_mounts(pid=pid) if is_mount_of(mount, device)), "")
+
+
+def is_mount_of(mount: MountEntry, device: BlockDevice) -> bool:
+    """True if the mounted file system is on the device, which may be any member of a Btrfs file system."""
+    return f"{os.major(device.number)}:{os.minor(device.number)}" in _list_device_numbers(mount)
+
+
+def is_on_other_disk(mount: MountEntry, path: str, root: Path = ROOT) -> bool:
+    """True if the mount is certainly on a block device other than the one that `path` names.
+
+    That is uncertain if either is missing, if multipath or another layer holds the named one, or if udev could point
+    the link `path` to the mounted one as well.
+    """
+    device = find_block_device(path)
+    if device is None or is_mount_of(mount, device):
+        return False
+    sysfs_dir = root / device.sysfs_dir.relative_to("/")
+    if any(list_directory(sysfs_dir / "holders")) or any(list_directory(sysfs_dir.parent / "holders")):
+        return False
+    numbers = [number for number in _list_device_numbers(mount) if (root / "sys/dev/block" / number).exists()]
+    lines = [line for number in numbers for line in read_text(root / f"run/udev/data/b{number}").splitlines()]
+    return bool(numbers) and f"S:{path.removeprefix('/dev/')}" not in lines
+
+
+def _list_device_numbers(mount: MountEntry) -> set[str]:
+    """Return the MAJOR:MINOR of each device of a mount. The number that Btrfs reports is virtual."""
+    source = find_block_device(mount.source) if mount.fstype == "btrfs" else None
+    if source is None:
+        return {mount.device_number}
+    members = Path("/sys/fs/btrfs").glob(f"*/devices/{source.sysfs_dir.name}")
+    numbers = {read_text(other / "dev").strip() for member in members for other in list_directory(member.parent)}
+    return (numbers - {""}) | {f"{os.major(source.number)}:{os.minor(source.number)}"}
 
 
 def _read_link(path: Path) -> str:

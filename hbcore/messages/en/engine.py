@@ -626,6 +626,7 @@ MESSAGES: dict[str, str] = {
     "disk-not-released": "{device} was unmounted, but is still in use: {holder}",
     "disk-ambiguous": "{device} matches several disks. Detach the clone, or name the disk by its path in "
     "/dev/disk/by-id",
+    "disk-wrong-mount": "{other} is mounted on {directory} instead of {device}",
     "disk-stale-mount": "{device} was mounted here while another node used it: {holder}. Unmount it, and check the "
     "file system",
     "disk-holder-mount": "it is mounted on {directory}",

@@ -15,6 +15,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.daemon.drivers.disks import ReleaseCheck
+from hbcore.host.procfs import MountEntry
+from hbcore.host.storage.block_devices import is_on_other_disk
 from hbcore.model.config import Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
@@ -304,3 +306,58 @@ def test_file_system_may_share_its_disk_only_with_a_mount_unit_of_its_own_group(
             assert finish(RunOperation(1, group.name, mount, "stop", 0)) is OperationOutcome.OK
         finally:
             run("umount", str(data))
+
+
+@pytest.mark.slow
+def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp_path: Path) -> None:
+    (tmp_path / "backup").mkdir()
+    with SharedDisk(tmp_path / "backup", ["node1"]) as backup, running_pair(tmp_path) as (c, disk):
+        run_hbctl(c, "group stop db")
+        assert c.run("node1", "mount", backup.devices["node1"], "/srv/data").code == 0
+        c.hbctl("node1", "group", "start", "db", "--yes")
+        until(disk.mounted_on)
+        assert (backup.mounted_on(), c.fence_count()) == ([], 0)
+
+
+def test_status_fails_only_if_the_mount_is_certainly_another_device(tmp_path: Path) -> None:
+    engine = boot_both().nodes[0].engine
+    assert engine is not None
+    data = tmp_path / "my data"
+    (tmp_path / "alias").symlink_to(data)
+
+    def is_running(device: str, *args: str, directory: Path = data) -> bool:
+        resource = Resource("Filesystem", "script", "Filesystem", (device, str(directory), *args))
+        result = OperationFinished(1, OperationOutcome.RUNNING)
+        check = ReleaseCheck(engine.state, tmp_path / "mounted")
+        return asyncio.run(check.verify(RunOperation(1, "web", resource, "status", 0), result)) == result
+
+    with SharedDisk(tmp_path) as disk:
+        mounted, other = disk.devices.values()
+        run("mount", "--mkdir", mounted, str(data))
+        try:
+            assert not is_running(other)
+            assert not is_running(other, directory=tmp_path / "alias")
+            assert not is_running("nas:/data", "nfs")
+            assert is_running(other, "ext4", "offset=512")
+            assert is_running("/etc/data", "none", "bind")
+            assert all(map(is_running, (mounted, "/dev/missing", str(disk.image))))
+            for target in (mounted, other):  # udev moves the link of a running resource
+                run("ln", "-sf", target, str(tmp_path / "link"))
+                assert is_running(f"/dev/..{tmp_path}/link")
+        finally:
+            run("umount", str(data))
+
+
+def test_another_path_to_a_disk_is_not_another_disk(tmp_path: Path) -> None:
+    mount = MountEntry("/srv/data", "ext4", "/dev/mapper/mpatha", "253:99")
+    with SharedDisk(tmp_path, ["node1"]) as disk:
+        path = disk.devices["node1"]
+        name = Path(path).name
+        assert not is_on_other_disk(mount, path, tmp_path)
+        (tmp_path / "sys/dev/block/253:99").mkdir(parents=True)
+        for evidence in (tmp_path / "run/udev/data/b253:99", tmp_path / f"sys/devices/virtual/block/{name}/holders/dm"):
+            assert is_on_other_disk(mount, path, tmp_path)
+            evidence.parent.mkdir(parents=True)
+            evidence.write_text(f"S:{name}\n")
+            assert not is_on_other_disk(mount, path, tmp_path)
+            evidence.unlink()
