@@ -16,18 +16,12 @@ _PREPARING_AGENTS = frozenset({"iscsi", "open-iscsi", "rbd", "crypt", "sfex", "g
 
 
 def find_storage_position(resources: Sequence[Resource | None]) -> int:
-    """Return the index at which new storage follows the other storage, and precedes the services after that."""
-    position = len(resources)
-    for index, resource in reversed(list(enumerate(resources))):
-        if resource is not None and resource.is_storage:
-            break
-        if may_use_storage(resource):
-            position = index
-    return position
+    """Return the index at which new storage precedes every service that may use it."""
+    return next((index for index, resource in enumerate(resources) if may_use_storage(resource)), len(resources))
 
 
 def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None:
-    """Reject mount points that conflict, and warn about a mount that follows all services of its group."""
+    """Reject mount points that conflict, and warn about a mount that may start too late."""
     by_name = {group.name: group for group in groups}
     owners: dict[PurePosixPath, GroupDef] = {}
     for group in groups:
@@ -49,18 +43,22 @@ def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None
                         line, "mount-point-nested", directory=directory, group=name, parent=parent, other=other
                     )
             earlier.add(directory)
-        _check_last_mount(group, report)
+        _check_late_mounts(group, report)
 
 
-def _check_last_mount(group: GroupDef, report: ProblemReport) -> None:
-    """Only warn, because an unknown service may be what provides the disk."""
-    directory = ""
-    for resource in reversed((*group.resources, *group.disabled)):
-        directory = find_mount_point(resource) or directory
+def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
+    """Warn about a service before the first mount, or a mount after the last service. It may provide the disk."""
+    resources = (*group.resources, *group.disabled)
+    service = ""
+    is_first = True
+    for index, resource in enumerate(resources):
         if may_use_storage(resource):
-            if directory:
-                report.warning(group.location.line, "mount-after-service", directory=directory, resource=resource.name)
-            return
+            service = resource.name
+        elif directory := find_mount_point(resource):
+            if service and (is_first or not any(map(may_use_storage, resources[index:]))):
+                report.warning(group.location.line, "mount-after-service", directory=directory, resource=service)
+                return
+            is_first = False
 
 
 def _list_mount_points(group: GroupDef) -> list[PurePosixPath]:

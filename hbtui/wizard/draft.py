@@ -39,7 +39,8 @@ from hbtui.wizard.templates import DEFAULT_MOUNT_POINT, GroupTemplate, build_par
 
 CONSTRAINT_KEYS = ("starts-after", "runs-with", "prefers-apart")
 DELAY_SUFFIX = "-delay"  # of the field for the duration in an option's value, as in "after 5m"
-_STORAGE_WORDS = ("filesystem", ".mount", "drbd", "lvm", "raid", "zfs", "iscsi", "crypt")  # in the names of agents
+# In the names of the agents that belong before a new disk.
+_STORAGE_WORDS = ("filesystem", ".mount", "drbd", "lvm", "raid", "zfs", "iscsi", "crypt", "sfex", "portblock")
 
 
 @dataclass(eq=False)
@@ -119,14 +120,11 @@ class GroupDraft:
         return index
 
     def _find_disk_position(self) -> int:
-        """Return the index of the first service that follows all storage. This is only a proposal."""
-        position = len(self.resources)
-        for index, other in reversed(list(enumerate(self.resources))):
-            if any(word in other.program.lower() for word in _STORAGE_WORDS):
-                break
-            if other.kind != "address":
-                position = index
-        return position
+        """Return the index of the first service. This is only a proposal."""
+        for index, other in enumerate(self.resources):
+            if other.kind != "address" and not any(word in other.program.lower() for word in _STORAGE_WORDS):
+                return index
+        return len(self.resources)
 
     @property
     def _keeps_first_resource(self) -> bool:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.config.profiles import parse_config
+from hbcore.config.storage_order import find_storage_position
+from tests.support.config.profiles import parse_config, parse_valid
 
 OUTER = "Filesystem::/dev/a::/srv/data/::ext4"
 INNER = "Filesystem::/dev/b::/srv/data/up::ext4"
@@ -24,6 +25,7 @@ ORDERED = "runs_with: 10.0.0.1, starts_after: 10.0.0.1"
         (f"{INNER} {OUTER}", "", "", ["mount-point-nested"]),
         (f"{OUTER} db {INNER} app", "", "", []),
         (f"{OUTER} db {INNER} MailTo::root", "", "", ["mount-after-service"]),
+        (f"db {OUTER} app", "", "", ["mount-after-service"]),
         (f"ocf:heartbeat:iscsi LVM::data {OUTER}", "", "", []),
     ],
 )
@@ -31,3 +33,9 @@ def test_mounts_in_an_unsafe_order_are_reported(first: str, second: str, options
     groups = f"node1 10.0.0.1 {first}\nnode2 10.0.0.2 {second}\n"
     _, problems = parse_config("", f"groups: {{10.0.0.2: {{{options}}}}}\n", groups)
     assert [problem.code for problem in problems if problem.location.file == "haresources"] == codes
+
+
+@pytest.mark.parametrize("last", ["", "app"])
+def test_new_storage_precedes_the_first_service(last: str) -> None:
+    (group,) = parse_valid("", "", f"node1 10.0.0.1 {OUTER} db {INNER} {last}\n").groups
+    assert find_storage_position(group.resources) == 2

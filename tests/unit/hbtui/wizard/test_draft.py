@@ -314,3 +314,5 @@ def test_new_disk_goes_before_the_services() -> None:
     draft = GroupDraft.from_config("10.0.0.5", CONFIG)
     draft.resources[:2] = [build_part("address")]
     assert draft.add_resource(build_part("disk")) == 1
+    draft.resources.append(build_part("disk"))
+    assert draft.add_resource(build_part("disk")) == 2
