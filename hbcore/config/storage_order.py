@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import PurePosixPath
 
 from hbcore.config.exclusivity import NO_SERVICE_AGENTS
-from hbcore.config.mounts import find_mount_point
+from hbcore.config.mounts import find_mount_point, iter_mounts
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import GroupDef, Resource
@@ -32,17 +32,18 @@ def check_mount_order(groups: Sequence[GroupDef], report: ProblemReport) -> None
         earlier = {directory for primary in primaries for directory in _list_mount_points(primary)}
         line = group.location.line
         name = group.display_name
+        sources = {PurePosixPath(mount.directory): PurePosixPath(mount.path) for mount in iter_mounts([group])}
         for directory in _list_mount_points(group):
             if owners[directory] is not group:
                 other = owners[directory].display_name
                 report.error(line, "mount-point-duplicate", directory=directory, group=name, other=other)
-            for parent in directory.parents:
+            earlier.add(directory)
+            source = sources.get(directory, directory)  # a bind mount or an image needs the disk that contains it
+            parents = dict.fromkeys((source, *source.parents), source) | dict.fromkeys(directory.parents, directory)
+            for parent, path in parents.items():
                 if parent in owners and parent not in earlier:
                     other = owners[parent].display_name
-                    report.error(
-                        line, "mount-point-nested", directory=directory, group=name, parent=parent, other=other
-                    )
-            earlier.add(directory)
+                    report.error(line, "mount-point-nested", directory=path, group=name, parent=parent, other=other)
         _check_late_mounts(group, report)
 
 
