@@ -315,7 +315,14 @@ def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp
         run_hbctl(c, "group stop db")
         assert c.run("node1", "mount", backup.devices["node1"], "/srv/data").code == 0
         c.hbctl("node1", "group", "start", "db", "--yes")
-        until(disk.mounted_on)
+        c.wait_serving("node2")
+        assert (disk.mounted_on(), backup.mounted_on()) == (["node2"], [])
+
+        run_hbctl(c, "maintenance on")
+        script = f"/etc/ha.d/resource.d/db stop && umount /srv/data && mount {backup.devices['node1']} /srv/data"
+        assert c.run("node2", "sh", "-c", script).code == 0
+        c.call_api("node1", "act", verb="maintenance-off")
+        until(disk.mounted_on, 60)
         assert (backup.mounted_on(), c.fence_count()) == ([], 0)
 
 
@@ -328,7 +335,7 @@ def test_status_fails_only_if_the_mount_is_certainly_another_device(tmp_path: Pa
     def is_running(device: str, *args: str, directory: Path = data) -> bool:
         resource = Resource("Filesystem", "script", "Filesystem", (device, str(directory), *args))
         result = OperationFinished(1, OperationOutcome.RUNNING)
-        check = ReleaseCheck(engine.state, tmp_path / "mounted")
+        check = ReleaseCheck(engine.state, tmp_path / f"mounted-{Path(device).name}")
         return asyncio.run(check.verify(RunOperation(1, "web", resource, "status", 0), result)) == result
 
     with SharedDisk(tmp_path) as disk:

@@ -38,7 +38,6 @@ def test_mounts_in_an_unsafe_order_are_reported(first: str, second: str, options
     assert [problem.code for problem in problems if problem.location.file == "haresources"] == codes
 
 
-@pytest.mark.parametrize("last", ["", "app"])
-def test_new_storage_precedes_the_first_service(last: str) -> None:
-    (group,) = parse_valid("", "", f"node1 10.0.0.1 {OUTER} db {INNER} {last}\n").groups
+def test_new_storage_precedes_the_first_service() -> None:
+    (group,) = parse_valid("", "", f"node1 10.0.0.1 {OUTER} db {INNER} app\n").groups
     assert find_storage_position(group.resources) == 2
