@@ -632,7 +632,7 @@ HOST_CHECKS = {
     "disk-mounted-again": "when the Filesystem agent unmounts {directory}, it also unmounts {other}, which is on the "
     "same disk: mount the disk once and its directories with the option `bind`, or use mount units",
     "mount-point-duplicate": "{group} and {other} both mount {directory}, so stopping one would unmount it for the "
-    "other: use different directories, or merge the groups",
+    "other: use different directories, merge the groups, or mount a network share in /etc/fstab instead",
     "mount-point-nested": "{directory} of {group} would be hidden or unmounted together with {parent} of {other}: use "
     "another directory, or mount it later in that group, or in one that runs with and starts after it",
     "mount-after-service": "{directory} is mounted after {resource} starts, and unmounted while it runs: if {resource} "
