@@ -315,12 +315,13 @@ def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp
         run_hbctl(c, "group stop db")
         assert c.run("node1", "mount", backup.devices["node1"], "/srv/data").code == 0
         c.hbctl("node1", "group", "start", "db", "--yes")
-        c.wait_serving("node2")
-        assert (disk.mounted_on(), backup.mounted_on()) == (["node2"], [])
+        (owner,) = until(disk.mounted_on, 60)  # node1 if a probe has found the backup, and node2 if the start has
+        c.wait_serving(owner)
+        assert backup.mounted_on() == []
 
         run_hbctl(c, "maintenance on")
         script = f"/etc/ha.d/resource.d/db stop && umount /srv/data && mount {backup.devices['node1']} /srv/data"
-        assert c.run("node2", "sh", "-c", script).code == 0
+        assert c.run(owner, "sh", "-c", script).code == 0
         c.call_api("node1", "act", verb="maintenance-off")
         until(disk.mounted_on, 60)
         assert (backup.mounted_on(), c.fence_count()) == ([], 0)
