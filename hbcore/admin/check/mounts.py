@@ -15,7 +15,6 @@ from hbcore.config.mounts import (
     FSTAB,
     Mount,
     find_mount_point,
-    is_network_share,
     iter_boot_mounts,
     iter_mounts,
     mounts_block_device,
@@ -24,7 +23,6 @@ from hbcore.config.mounts import (
 from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import ROOT, list_mounts, read_text
-from hbcore.host.storage.block_devices import find_block_device, is_mount_of
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
 
 # How the Filesystem agent selects the other mounts of its device, which its stop unmounts too (`list_bindmounts`).
@@ -213,27 +211,6 @@ def list_supported_fstypes(
         if line.startswith("alias fs-"):
             fstypes.add(line.split()[1].removeprefix("fs-"))
     return fstypes | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
-
-
-def find_other_device(device: str, directory: str) -> str:
-    """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
-
-    The Filesystem agent of Debian 12 reports any mount on its directory as running.
-    """
-    directory = os.path.normpath(directory)
-    if not is_network_share(device):  # resolving the mount point of a share may hang
-        directory = os.path.realpath(directory)
-    mounted = {entry.directory: entry for entry in list_mounts()}.get(directory)
-    if mounted is None:
-        return ""
-    source = mounted.source
-    path = Path(to_device_path(device))
-    if is_network_share(device):
-        return "" if is_network_share(source) or mounted.fstype == "autofs" else source
-    disk = find_block_device(str(path))
-    if disk is None:
-        return source if path.is_relative_to("/dev") and not path.exists() else ""
-    return "" if is_mount_of(mounted, disk) else source
 
 
 def _read_boot_mounts(fstab: Path) -> tuple[set[str], set[str]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import subprocess
 import tempfile
 from collections.abc import Sequence
@@ -14,7 +15,6 @@ from msgspec.structs import replace
 
 from hbcore.admin import local_daemon, service
 from hbcore.admin.change.adoption import describe_steps
-from hbcore.admin.check.mounts import find_other_device
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
@@ -28,8 +28,11 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
+from hbcore.config.mounts import is_network_share, to_device_path
 from hbcore.drbd import tools as drbd_tools
+from hbcore.host.procfs import list_mounts
 from hbcore.host.services import SystemdUnit, query_units
+from hbcore.host.storage.block_devices import find_block_device, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
@@ -62,7 +65,7 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
             return copy
         device, directory, _ = resource.filesystem
         if copy.state == "running":
-            return replace(copy, other_device=find_other_device(device, directory))
+            return replace(copy, other_device=_find_other_device(device, directory))
         try:
             return replace(copy, hides_data=_has_files(directory))
         except (OSError, subprocess.SubprocessError):
@@ -193,3 +196,24 @@ def _run_script(
             scratch_dir = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         run = prepare_run(agent, resource, operation, timeout_ns, env, scratch_dir, AgentPaths(config_dir))
         return asyncio.run(run.execute(timeout_ns))
+
+
+def _find_other_device(device: str, directory: str) -> str:
+    """Return what is mounted on `directory` if that is certainly not the disk or share `device`; otherwise "".
+
+    The Filesystem agent of Debian 12 reports any mount on its directory as running.
+    """
+    directory = os.path.normpath(directory)
+    if not is_network_share(device):  # resolving the mount point of a share may hang
+        directory = os.path.realpath(directory)
+    mounted = {entry.directory: entry for entry in list_mounts()}.get(directory)
+    if mounted is None:
+        return ""
+    source = mounted.source
+    path = Path(to_device_path(device))
+    if is_network_share(device):
+        return "" if is_network_share(source) or mounted.fstype == "autofs" else source
+    disk = find_block_device(str(path))
+    if disk is None:
+        return source if path.is_relative_to("/dev") and not path.exists() else ""
+    return "" if is_mount_of(mounted, disk) else source
