@@ -6,6 +6,7 @@ Either all files are written or none, and no existing file is overwritten. Keys 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import secrets
 from collections.abc import Iterable, Iterator, Mapping
@@ -13,10 +14,11 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
-from hbcore.host.storage.config_versions import VersionStore
+from hbcore.host.storage.config_versions import VERSIONS_DIR, VersionStore
 from hbcore.messages import format_message
 from hbcore.messages.text_width import wrap_text
 from hbcore.model.keys import KEY_FILES
+from hbcore.trusted_paths import can_be_redirected, make_directories, open_path, pin_parent
 
 KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
 COMMENT_WIDTH = 100
@@ -56,14 +58,15 @@ def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, 
     new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
     written: list[Path] = []
     try:
-        directory.mkdir(parents=True, exist_ok=True)
+        make_directories(directory)
         for name, text in texts.items():
             for parent in reversed(Path(name).parents[:-1]):
                 if directory / parent not in new_dirs:
-                    (directory / parent).mkdir(mode=0o700)
+                    with pin_parent(directory / parent) as pinned:
+                        pinned.mkdir(mode=0o700)
                     new_dirs.insert(0, directory / parent)
             mode = modes.get(name, 0o644)
-            fd = os.open(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
+            fd = open_path(directory / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
             written.append(directory / name)
             with os.fdopen(fd, "w", encoding="utf-8") as stream:
                 os.fchmod(fd, mode)  # override the umask
@@ -71,13 +74,24 @@ def create_files(directory: Path, texts: Mapping[str, str], modes: Mapping[str, 
                 stream.flush()
                 os.fsync(fd)
         yield
-        VersionStore(directory).reset()  # hbcored would otherwise run the configuration that was deleted
+        _reset_history(directory)
     except BaseException as error:
         for path in written:
-            path.unlink(missing_ok=True)
+            with contextlib.suppress(OSError), pin_parent(path) as pinned:
+                pinned.unlink()
         for path in new_dirs:
-            with contextlib.suppress(OSError):
-                path.rmdir()
+            with contextlib.suppress(OSError), pin_parent(path) as pinned:
+                pinned.rmdir()
         if isinstance(error, OSError):
             raise ControlError("init-cannot-write", path=error.filename or directory, error=error.strerror) from None
         raise
+
+
+def _reset_history(directory: Path) -> None:
+    """Keep hbcored from running the configuration that was deleted. Raises OSError."""
+    versions_dir = directory.absolute() / VERSIONS_DIR
+    if not os.path.lexists(versions_dir):
+        return
+    if can_be_redirected(versions_dir):  # a reset completes an interrupted change, which writes through links
+        raise OSError(errno.EPERM, "another user can change it; remove it first", str(versions_dir))
+    VersionStore(directory).reset()

@@ -97,11 +97,11 @@ class Invocation:
         """The target of --host, --socket and --sudo; None for this host and user. Raises ControlError if invalid."""
         from msgspec.structs import replace
 
-        from hbcore.api.client.target import ConnectionTarget, parse_target
+        from hbcore.api.client.target import ConnectionTarget, parse_socket
 
         if self.host:
             return self.parse_host(self.host)
-        target = parse_target(self.socket) if self.socket else None
+        target = parse_socket(self.socket) if self.socket else None
         if self.sudo and os.geteuid() != 0:
             return replace(target or ConnectionTarget(), sudo=True)
         return target

@@ -46,6 +46,7 @@ from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import receive_handover
 from hbcore.pulse.loop import RELOAD_SIGNALS, KeyLoader, PulseLoop, PulseSettings, build_daemon_args
 from hbcore.pulse.supervisor import DaemonSupervisor
+from hbcore.trusted_paths import open_path
 
 MAX_SOCKET_PATH_BYTES = 107
 CLUSTER_MANAGER_NAMES = ("heartbeat", "hbcored")  # process names, as shown by ps
@@ -136,7 +137,7 @@ def _load_settings(options: argparse.Namespace, *, joining: bool) -> PulseSettin
         print(message, file=sys.stderr)
         if checked.draft is not None and checked.draft.logfile:  # heartbeat users expect errors in this log
             stamp = time.strftime("%Y-%m-%d %H:%M:%S")
-            with contextlib.suppress(OSError), open(checked.draft.logfile, "a") as log:
+            with contextlib.suppress(OSError), open(checked.draft.logfile, "a", opener=open_path) as log:
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-config-invalid: {message}\n")
         return None
     version = version or store.read_committed()  # raises the error that the checks have not reported

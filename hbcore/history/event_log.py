@@ -30,6 +30,7 @@ from hbcore.messages.group_names import name_groups
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
 from hbcore.model.keys import RELOAD_RESULT_CODES
+from hbcore.trusted_paths import open_path
 
 MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
@@ -245,7 +246,7 @@ class EventLog:
             is_current = False
         if not is_current:
             self._close()
-            self._fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
+            self._fd = open_path(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
             self._inode = os.fstat(self._fd).st_ino
 
     def _close(self) -> None:

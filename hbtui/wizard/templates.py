@@ -26,7 +26,7 @@ DATABASE_DIRS = {
     r"systemd:postgresql(-\d+)?": "/var/lib/pgsql",  # Red Hat, and the RPMs of postgresql.org
 }
 # For nodes without systemd. The agent's default log is in /var/log/mysql, which MariaDB's package does not create.
-DATABASE_AGENT = f"ocf:heartbeat:mysql::datadir={DEFAULT_MOUNT_POINT}/mysql::log=/var/log/mysql.log"
+DATABASE_AGENT = f"ocf:heartbeat:mysql::datadir={DEFAULT_MOUNT_POINT}/mysql::log=/var/lib/mysql.log"
 
 # The kind, agent and initial values of each part.
 PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {

@@ -156,6 +156,14 @@ def test_hbctl_command_lines_are_accepted(page: Path) -> None:
     assert find_rejected_commands(page.read_text()) == []
 
 
+def test_quick_start_keeps_root_out_of_other_users_directories() -> None:
+    blocks = [snippet.text for snippet in iter_snippets(QUICK_START.read_text()) if snippet.is_block]
+    for line in "\n".join(blocks).splitlines():
+        assert "/tmp" not in line
+        if "/postgresql/" in line or "pg_conftool" in line:
+            assert "su - postgres -c" in line or "--user postgres" in line
+
+
 def test_chinese_quick_start_has_the_same_commands() -> None:
     english, chinese = (
         [snippet.text for snippet in iter_snippets(page.read_text()) if snippet.is_block]

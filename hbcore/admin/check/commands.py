@@ -6,7 +6,6 @@ import os
 import pwd
 import re
 import shlex
-import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -17,6 +16,7 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.net.procfs_net import list_interfaces
 from hbcore.messages import format_message
 from hbcore.model.config import CheckDef, CheckKind, ClusterConfig, Problem, Resource
+from hbcore.trusted_paths import find_replaceable
 
 MAX_SCRIPT_BYTES = 256 << 10  # how much of a script is searched
 INTERPRETER = re.compile(r"(ba|da|k|z)?sh|perl|python[0-9.]*")
@@ -121,7 +121,7 @@ def find_writable_path(argv: Sequence[str]) -> Path | None:
     if program is None:
         return None
     files = filter(os.path.isfile, _list_program_files(program, argv))
-    return next((path for file in files for path in _iter_traversed(file) if _is_writable_by_others(path)), None)
+    return next(filter(None, map(find_replaceable, files)), None)
 
 
 def _list_candidates(name: str) -> list[Path]:
@@ -135,14 +135,6 @@ def _list_program_files(program: Path, argv: Sequence[str]) -> list[Path]:
     return [program]
 
 
-def _iter_traversed(path: Path) -> Iterator[Path]:
-    """Yield an existing file, and every directory and symbolic link on the way to it (path_resolution(7))."""
-    for step in (path, *path.parents):
-        yield step
-        if step.is_symlink():
-            yield from _iter_traversed(step.parent.resolve() / step.readlink())
-
-
 def _read_script(path: Path) -> str:
     """Return the beginning of a text file, or "" if it is binary or unreadable."""
     try:
@@ -151,16 +143,3 @@ def _read_script(path: Path) -> str:
     except OSError:
         return ""
     return "" if b"\0" in data else data.decode("utf-8", "replace")
-
-
-def _is_writable_by_others(path: Path) -> bool:
-    """True if a user other than root and the current one can change the file, or replace the directory's entries."""
-    info = path.lstat()
-    root_uid = os.stat("/").st_uid  # not 0 in an unprivileged user namespace
-    if info.st_uid not in (0, root_uid, os.geteuid()):
-        return True
-    is_sticky_directory = stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_ISVTX
-    if is_sticky_directory or stat.S_ISLNK(info.st_mode):
-        return False
-    is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid())
-    return bool(info.st_mode & stat.S_IWOTH) or is_group_writable

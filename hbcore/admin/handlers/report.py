@@ -17,6 +17,7 @@ from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.host.procfs import read_text
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.pacemaker import tools
+from hbcore.trusted_paths import open_path
 
 SAVED_CIB = Path("/var/lib/pacemaker/cib/cib.xml")
 CIB_SECRETS_DIR = Path("/var/lib/pacemaker/lrm/secrets")  # cibsecret(8)
@@ -63,7 +64,7 @@ def _list_logs() -> Iterator[Path]:
 def _read_end(path: Path, max_bytes: int = MAX_LOG_BYTES) -> str:
     """Return the last complete lines of a file, or why it cannot be read. A partial line could hide a secret's name."""
     try:
-        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+        with open(path, "rb", opener=lambda name, flags: open_path(name, flags | os.O_NONBLOCK)) as file:
             start = file.seek(max(0, os.fstat(file.fileno()).st_size - max_bytes))
             data = file.read(max_bytes)
     except OSError as error:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import pwd
 import re
 import shutil
 import stat
@@ -25,6 +26,7 @@ from hbcore.api.requests.migration import MigrationPlan, MigrationRecord
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.migration_files import RECORD_FILE, RETIRED_FILE
 from hbcore.paths import get_state_dir
+from hbcore.trusted_paths import open_path
 
 COROSYNC_DIR, PACEMAKER_DIR = Path("/etc/corosync"), Path("/var/lib/pacemaker")
 CIB_PATH = PACEMAKER_DIR / "cib" / CIB_XML
@@ -109,8 +111,8 @@ def install(cib: str) -> None:
         path, mode = _locate(name)
         _write(path, _get_work_path(_STAGED, name).read_bytes(), mode)
     atomic_file.write_bytes(CIB_PATH, cib.encode())
-    shutil.chown(CIB_PATH, CIB_USER, CIB_PATH.parent.stat().st_gid)
-    with CIB_PATH.open("rb") as file:
+    with open(CIB_PATH, "rb", opener=open_path) as file:
+        os.fchown(file.fileno(), pwd.getpwnam(CIB_USER).pw_uid, CIB_PATH.parent.stat().st_gid)
         os.fsync(file.fileno())
 
 

@@ -5,8 +5,8 @@ The parts of a parsed target are limited in length, and ssh cannot mistake them 
 
 from __future__ import annotations
 
+import os
 import re
-import stat
 from pathlib import Path
 
 from msgspec import Struct
@@ -43,7 +43,7 @@ class ConnectionTarget(Struct, frozen=True):
 
     def __str__(self) -> str:
         if self.socket is not None:
-            return str(self.socket)
+            return os.path.join(".", self.socket)  # without a slash, it would name a host
         host = self.address or self.host or "localhost"
         host = f"[{host}]" if ":" in host else host
         return (f"{self.user}@" if self.user else "") + host + (f":{self.port}" if self.port else "")
@@ -52,19 +52,21 @@ class ConnectionTarget(Struct, frozen=True):
 def parse_target(text: str | None) -> ConnectionTarget:
     """Parse a socket path or [USER@]HOST[:PORT]. None or "" selects the local daemon.
 
-    The text is a path if it contains a "/" or names an existing socket.
+    The text is a path if it contains a "/". Another user's socket in the working directory must not pass for a host.
 
     Raises:
         ControlError: With the code "bad-target" or "control-path-long".
     """
-    if not text:
-        path = default_socket_path()
-        check_socket_path(path)
-        return ConnectionTarget(socket=path)
-    if "/" in text or _is_socket(Path(text)):
-        check_socket_path(Path(text))
-        return ConnectionTarget(socket=Path(text))
-    return parse_host(text)
+    if text and "/" not in text:
+        return parse_host(text)
+    return parse_socket(text)
+
+
+def parse_socket(text: str | None) -> ConnectionTarget:
+    """Parse a socket path. None or "" selects the local daemon. Raises ControlError if the path is too long."""
+    path = Path(text) if text else default_socket_path()
+    check_socket_path(path)
+    return ConnectionTarget(socket=path)
 
 
 def parse_host(text: str) -> ConnectionTarget:
@@ -93,10 +95,3 @@ def parse_host(text: str) -> ConnectionTarget:
         raise ControlError("bad-target", target=text[:80])
     sudo = text.startswith(SUDO_PREFIX)
     return ConnectionTarget(host=host, user=user or None, port=int(port) if port else None, sudo=sudo)
-
-
-def _is_socket(path: Path) -> bool:
-    try:
-        return stat.S_ISSOCK(path.stat().st_mode)
-    except OSError:
-        return False

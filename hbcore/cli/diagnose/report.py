@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -29,6 +28,7 @@ from hbcore.messages import format_message
 from hbcore.messages.short_names import shorten_node_names
 from hbcore.messages.time_format import format_datetime, format_duration, format_time
 from hbcore.redact import redact_secrets
+from hbcore.trusted_paths import open_private
 
 PAGE_WIDTH = 100
 MAX_OUTAGES = 100  # in the text report; --json has no limit
@@ -119,12 +119,9 @@ def _collect_attachments(invocation: Invocation, since: float, until: float) -> 
 
 
 def _write_report(invocation: Invocation, output: str, lines: Sequence[str], attachments: Mapping[str, str]) -> None:
-    path = Path(output)
-    path.touch(0o600)
-    path.write_text(
-        "".join(f"{line}\n" for line in render.wrap_lines(lines, PAGE_WIDTH))
-        + "".join(f"\n===== {name} =====\n{text}" for name, text in attachments.items())
-    )
+    with open(output, "w", opener=open_private) as file:
+        file.writelines(f"{line}\n" for line in render.wrap_lines(lines, PAGE_WIDTH))
+        file.writelines(f"\n===== {name} =====\n{text}" for name, text in attachments.items())
     print_notice(f"{invocation.tool}: {format_message('report-written', path=output)}")
 
 

@@ -30,6 +30,7 @@ from hbcore.cli.prompts import get_host_key_prompt
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 from hbcore.model.config import DIRECTOR_AGENTS
+from hbcore.trusted_paths import pin_parent
 
 T = TypeVar("T")
 TIMEOUT_S = 8.0  # Prometheus and Nagios time out after 10 s by default
@@ -139,4 +140,5 @@ def write_textfile(path: Path, text: str) -> None:
 
     The file is not synced to disk, because it will soon be rewritten.
     """
-    atomic_file.replace_unsynced(path, text.encode(), 0o644)
+    with pin_parent(path) as pinned:
+        atomic_file.replace_unsynced(pinned, text.encode(), 0o644)

@@ -19,7 +19,7 @@ import click
 import msgspec
 
 from hbcore.api.client.relay import encode_refusal, open_control_socket
-from hbcore.api.client.target import parse_target
+from hbcore.api.client.target import parse_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import ROLE_RANK
 from hbcore.api.schema.base import Role
@@ -39,7 +39,7 @@ def stdio(invocation: Invocation, roles: tuple[Role, ...], direct: bool) -> int:
     role = min(roles, key=ROLE_RANK.__getitem__, default=None)
     i18n.set_language({})  # the client translates
     invocation.json = False  # stdout carries only the protocol
-    path = parse_target(invocation.socket).socket
+    path = parse_socket(invocation.socket).socket
     if path is None or invocation.host:
         raise ControlError("bad-target", target=invocation.socket or invocation.host)
     if direct:

@@ -41,7 +41,7 @@ MAX_FILE_BYTES = 64 * 1024
 MAX_LDIRECTORD_CF_BYTES = 256 * 1024
 DISCARDED_SUFFIX = ".discarded"  # for the copy of an edited file that an operator replaces
 FORMAT = 2
-_VERSIONS_DIR = ".versions"
+VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
 _PREPARED_PREFIX = "prepared-"
 _ACCEPTED_FILE = "accepted"
@@ -201,7 +201,7 @@ class VersionStore:
 
     def __init__(self, config_dir: Path) -> None:
         self.config_dir = config_dir
-        self._versions_dir = config_dir / _VERSIONS_DIR
+        self._versions_dir = config_dir / VERSIONS_DIR
 
     def read_files(self) -> dict[str, bytes | None]:
         """Return the contents of the configuration files by name, with None for a missing file.
@@ -238,7 +238,7 @@ class VersionStore:
     def read_signature(self) -> list[object]:
         """Return a value that changes when a version is committed or ha.cf or a shared file is edited."""
         signature: list[object] = []
-        for name in (_VERSIONS_DIR, "ha.cf", *SHARED_FILES):
+        for name in (VERSIONS_DIR, "ha.cf", *SHARED_FILES):
             try:
                 status = (self.config_dir / name).stat()
             except OSError as error:

@@ -19,7 +19,7 @@ from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
 from tests.support.wait import advance_loop_clock, async_until
 
-ENV = build_environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
+ENV = build_environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/ha-log", "debugfile": None})
 
 
 class ScriptSandbox:
@@ -83,7 +83,7 @@ async def test_environment_matches_heartbeat_and_inherits_nothing(
     lines = result.output.splitlines()
     assert "HA_CURHOST=node1.xiaofei.com" in lines
     assert "HA_DIR=/etc/ha.d" in lines
-    assert "HA_LOGFILE=/var/log/ha-log" in lines
+    assert "HA_LOGFILE=/var/ha-log" in lines
     assert {"LC_ALL=C.UTF-8", "LANG=C.UTF-8"} <= set(lines), "services need UTF-8 for non-ASCII file names"
     assert not any(line.startswith(("HBCORE", "HA_DEBUGLOG", "HA_LOGFACILITY", "VIRTUAL_ENV")) for line in lines)
     assert lines[-3:] == ["/", "0022", "/dev/null"]

@@ -25,7 +25,7 @@ SHARED_DOCROOT = f"{MOUNT_POINT}/www"
 VIP_RESOURCE = f"{VIP}/24/eth0/192.168.100.255"
 DISK_RESOURCE = f"Filesystem::/etc/ha.d/{DISK_LINK}::{MOUNT_POINT}::ext4"
 MYSQL_RESOURCE = (
-    f"ocf:heartbeat:mysql::config=/etc/ha.d/my.cnf::datadir={MOUNT_POINT}/mysql::log=/var/log/mysql.log"
+    f"ocf:heartbeat:mysql::config=/etc/ha.d/my.cnf::datadir={MOUNT_POINT}/mysql::log=/var/lib/mysql.log"
     "::socket=/run/mysqld/mysqld.sock::pid=/run/mysqld/mysqld.pid"
 )
 PHP_CONF = """LoadModule php_module {module}

@@ -72,12 +72,12 @@ def test_overlong_socket_path_is_rejected_with_its_length() -> None:
     assert parse_target("/" + "x" * 106).socket is not None
 
 
-def test_bare_name_of_an_existing_socket_is_a_local_target(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bare_name_of_an_existing_socket_is_a_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with socket.socket(socket.AF_UNIX) as sock:
         sock.bind("node1")
-        assert parse_target("node1").is_local
-    assert not parse_target("node2").is_local
+        assert not parse_target("node1").is_local
+    assert parse_target(str(parse_target("./node1"))).is_local
 
 
 def test_empty_target_is_the_local_daemon(monkeypatch: pytest.MonkeyPatch) -> None:

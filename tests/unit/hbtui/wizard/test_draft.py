@@ -175,7 +175,7 @@ def test_disk_adjusts_its_type_and_the_data_directory_without_systemd() -> None:
     draft.update_resource(draft.resources[1], {"arg.device": "10.0.0.9:/data", "arg.directory": "/data"})
     assert [resource.spec for resource in draft.resources[1:]] == [
         "Filesystem::10.0.0.9:/data::/data::nfs",
-        "ocf:heartbeat:mysql::datadir=/data/mysql::log=/var/log/mysql.log",
+        "ocf:heartbeat:mysql::datadir=/data/mysql::log=/var/lib/mysql.log",
     ]
 
 

@@ -1,0 +1,131 @@
+"""Use paths through directories that other users can write to, such as /tmp, a home directory or Ubuntu's /var/log.
+
+Such a user can replace any entry with a symbolic link at any time, and `O_NOFOLLOW` covers only the last component.
+Paths are therefore opened one component at a time. Hard links are left to the kernel's `fs.protected_hardlinks`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+MAX_LINKS = 40  # path_resolution(7)
+_DIRECTORY_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY  # macOS has neither O_PATH nor /proc
+
+
+def open_path(path: str | Path, flags: int, mode: int = 0o666) -> int:
+    """Open a path like `os.open`, but raise OSError at a symbolic link that another user could have put there."""
+    try:
+        return _open_at(None, Path(path), flags, mode, MAX_LINKS)
+    except OSError as error:
+        error.filename = str(path)
+        raise
+
+
+def open_private(path: str | Path, flags: int) -> int:
+    """Create or overwrite a file like `open_path`, with mode 600. Raises OSError if another user owns it."""
+    with contextlib.suppress(FileExistsError):
+        return open_path(path, flags | os.O_EXCL, 0o600)  # NFS may give even a new file another owner
+    fd = open_path(path, flags & ~os.O_TRUNC, 0o600)
+    try:
+        info = os.fstat(fd)
+        is_stdout = os.path.sameopenfile(fd, 1)  # under sudo, it belongs to the caller
+        if not _has_trusted_owner(info) and not is_stdout:
+            raise OSError(errno.EEXIST, "belongs to another user; choose a new name", str(path))
+        if stat.S_ISREG(info.st_mode):
+            os.fchmod(fd, 0o600)
+            os.ftruncate(fd, 0)
+    except OSError:
+        os.close(fd)
+        raise
+    return fd
+
+
+@contextlib.contextmanager
+def pin_parent(path: Path) -> Iterator[Path]:
+    """Open the parent like `open_path`, and yield a name for `path` that stays in that directory.
+
+    Use it only for calls that do not follow the last component, such as mkdir, rename and unlink.
+    """
+    fd = open_path(path.parent, _DIRECTORY_FLAGS)
+    try:
+        directory = Path(f"/proc/self/fd/{fd}")
+        yield directory / path.name if directory.exists() else path
+    except OSError as error:
+        error.filename = str(path)
+        raise
+    finally:
+        os.close(fd)
+
+
+def make_directories(path: Path) -> None:
+    """Create a directory and its missing parents. Raises OSError like `open_path`."""
+    for directory in (*reversed(path.parents), path):
+        with pin_parent(directory) as pinned:
+            pinned.mkdir(exist_ok=True)
+
+
+def find_replaceable(path: Path) -> Path | None:
+    """Return a file, link or directory through which another user can change what an existing path leads to."""
+    return next((step for step in _iter_traversed(path) if _is_writable_by_others(step.lstat())), None)
+
+
+def can_be_redirected(path: Path) -> bool:
+    """True if another user may be able to make `path` a link, now or after the file is deleted."""
+    try:
+        existing = path if os.path.lexists(path) else path.parent
+        existing.stat()  # fails for a dangling link or a loop
+        return bool(path.parent.stat().st_mode & stat.S_ISVTX) or find_replaceable(existing) is not None
+    except OSError:
+        return True
+
+
+def _open_at(dir_fd: int | None, path: Path, flags: int, mode: int, links_left: int) -> int:
+    if not path.name:  # "/" or "."
+        return os.open(path, flags, mode, dir_fd=dir_fd)
+    parent_fd = _open_at(dir_fd, path.parent, _DIRECTORY_FLAGS, 0, links_left)
+    try:
+        try:
+            return os.open(path.name, flags | os.O_NOFOLLOW, mode, dir_fd=parent_fd)
+        except OSError as error:
+            if error.errno not in (errno.ELOOP, errno.ENOTDIR) or not links_left:
+                raise
+            link = os.lstat(path.name, dir_fd=parent_fd)
+            if not stat.S_ISLNK(link.st_mode):
+                raise
+        if not _has_trusted_owner(link) or _is_writable_by_others(os.fstat(parent_fd)):
+            raise OSError(errno.ELOOP, f"another user controls the symbolic link {path}; use the real path")
+        # Only the kernel can follow /dev/stdout to a pipe.
+        if os.path.ismount("/proc") and link.st_dev == os.stat("/proc").st_dev:
+            return os.open(path.name, flags, mode, dir_fd=parent_fd)
+        return _open_at(parent_fd, Path(os.readlink(path.name, dir_fd=parent_fd)), flags, mode, links_left - 1)
+    finally:
+        os.close(parent_fd)
+
+
+def _iter_traversed(path: Path) -> Iterator[Path]:
+    """Yield an existing file, and every directory and symbolic link on the way to it (path_resolution(7))."""
+    for step in (path, *path.parents):
+        yield step
+        if step.is_symlink():
+            yield from _iter_traversed(step.parent.resolve() / step.readlink())
+
+
+def _has_trusted_owner(info: os.stat_result) -> bool:
+    root_uid = os.stat("/").st_uid  # not 0 in an unprivileged user namespace
+    return info.st_uid in (0, root_uid, os.geteuid())
+
+
+def _is_writable_by_others(info: os.stat_result) -> bool:
+    """True if a user other than root and the current one can change the file, or replace the directory's entries."""
+    if not _has_trusted_owner(info):
+        return True
+    is_sticky_directory = stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_ISVTX
+    if is_sticky_directory or stat.S_ISLNK(info.st_mode):
+        return False
+    is_group_writable = bool(info.st_mode & stat.S_IWGRP) and info.st_gid not in (0, os.getegid())
+    return bool(info.st_mode & stat.S_IWOTH) or is_group_writable
