@@ -151,6 +151,8 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     elif request.fallback:
         editor.yaml = yaml_edit.add_item(editor.yaml, path, device)
     elif request.together:
+        if not _belongs_to_last_level(device, entries):
+            raise ControlError("fence-together-ambiguous", node=node)
         editor.yaml = yaml_edit.add_item(editor.yaml, path, {TOGETHER: [*_list_members(entries[-1]), device]})
         editor.yaml = yaml_edit.remove_item(editor.yaml, path, len(entries) - 1)
     else:
@@ -165,6 +167,16 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
         return _add_check_results(result, node, context)
 
     return ChangePlan(plan.preview, apply)
+
+
+def _belongs_to_last_level(outlet: Entry, entries: Sequence[Entry]) -> bool:
+    """True if only the last entry can have the node's other outlet, judging by the agents."""
+    *earlier, last = entries
+    if not earlier:
+        return True
+    if any(entry.get("agent") == outlet["agent"] for entry in earlier):
+        return False
+    return any(member["agent"] == outlet["agent"] for member in _list_members(last))
 
 
 def _plan_with_protection(editor: GroupFileEditor) -> ChangePlan:

@@ -61,6 +61,8 @@ MESSAGES: dict[str, str] = {
     "it, --fallback to try the new one if it fails, or --together if both must switch off.",
     "fence-replace-together": "{node} has devices that must switch off together, and --replace would leave only one. "
     "Change them with `hbctl config edit`.",
+    "fence-together-ambiguous": "{node} has several levels of devices, and this one may not belong to the last. Add it "
+    "with `hbctl config edit`, or remove the fallback and add that again afterward.",
     "fence-device-used-alone": "{node} already has this device, but uses it alone. Remove it with `hbctl fence remove` "
     "first, and then add it with --together.",
     "fence-agent-invalid": "That is not a fence agent. Use a name such as {example}.",

@@ -111,12 +111,14 @@ def test_pair_with_untrusted_arp_is_not_told_that_its_devices_are_unused(place: 
 
 @pytest.mark.system
 def test_fallback_and_redundant_supplies_keep_their_order(place: Path) -> None:
-    for words in ("ip=a", "ip=b --fallback", "ip=c --together"):
+    for words in ("ip=b", "ip=c --together", "ip=a --fallback"):
         change(place, f"fence add node2 fence_wti {words}")
-    assert list_levels(place) == [(1, "a"), (2, "b"), (2, "c")]
+    assert list_levels(place) == [(1, "b"), (1, "c"), (2, "a")]
     assert hbctl(place, "fence add node2 fence_wti ip=d")[1]["error"]["code"] == "fence-device-exists"
     change(place, "fence remove node2 ip=c")  # one power supply alone would not fence the node
     assert list_levels(place) == [(1, "a")]
+    change(place, "fence add node2 fence_wti ip=b --fallback")
+    assert hbctl(place, "fence add node2 fence_wti ip=c --together")[1]["error"]["code"] == "fence-together-ambiguous"
 
 
 @pytest.mark.system
