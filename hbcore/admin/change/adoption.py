@@ -21,7 +21,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.cluster import FILE_NAMES
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import is_opaque_storage
+from hbcore.config.mounts import find_mount_point, is_opaque_storage
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import GroupDef, Resource
@@ -209,6 +209,14 @@ class _AdoptionPlanner:
         disable = dict.fromkeys(copy.enabled_unit for copy in copies if copy.enabled_unit)
         return AdoptServices(files=self._inspection.files, disable=list(disable), stop=stop)
 
+    def _is_mounted_by_hand(self, copy: ServiceCopy, node: str) -> bool:
+        """True if the disk is mounted on a directory that no resource would unmount."""
+        if not copy.other_directory:
+            return False
+        groups = (*self._groups.values(), *self._placement.running.get(node, ()))
+        mount_points = {find_mount_point(resource) for group in groups for resource in group.resources}
+        return copy.other_directory not in mount_points
+
     def _check(self, copy: ServiceCopy, node: str) -> Iterator[ConfigFinding]:
         ref = copy.resource
         resource = self._resources[ref]
@@ -226,6 +234,9 @@ class _AdoptionPlanner:
                 finding = make_warning(
                     "adopt-other-device", device=device, directory=directory, other=copy.other_device
                 )
+                yield replace(finding, severity="error")
+            if group.claims_disks and not resource.policy.per_node and self._is_mounted_by_hand(copy, node):
+                finding = make_warning("adopt-other-directory", device=device, other=copy.other_directory)
                 yield replace(finding, severity="error")
             if copy.hides_data:
                 yield make_warning("adopt-hides-data", device=device, directory=directory)

@@ -28,11 +28,11 @@ from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.adoption import AdoptServices, InspectServices, ResourceRef, ServiceCopy, ServiceState
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.config.load import parse_draft
-from hbcore.config.mounts import is_network_share, to_device_path
+from hbcore.config.mounts import is_network_share, is_writable_local_mount, to_device_path
 from hbcore.drbd import tools as drbd_tools
 from hbcore.host.procfs import list_mounts
 from hbcore.host.services import SystemdUnit, query_units
-from hbcore.host.storage.block_devices import find_block_device, is_mount_of
+from hbcore.host.storage.block_devices import find_block_device, find_mount_directory, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, Resource
@@ -66,6 +66,8 @@ def inspect_services(request: InspectServices, context: AdminContext) -> list[Se
         device, directory, _ = resource.filesystem
         if copy.state == "running":
             return replace(copy, other_device=_find_other_device(device, directory))
+        if is_writable_local_mount(resource) and (disk := find_block_device(to_device_path(device))):
+            copy = replace(copy, other_directory=find_mount_directory(disk, "self"))
         try:
             return replace(copy, hides_data=_has_files(directory))
         except (OSError, subprocess.SubprocessError):

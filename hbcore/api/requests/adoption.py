@@ -36,6 +36,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
         other_device: It is a file system that only seems to run, because this device is on its mount point.
+        other_directory: It is a disk that only one node may mount, and it is mounted on this directory instead.
     """
 
     resource: ResourceRef
@@ -45,6 +46,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
     hides_data: bool = False
     mount_point_unreadable: bool = False
     other_device: str = ""
+    other_directory: str = ""
 
 
 class InspectServices(QueryRequest[list[ServiceCopy]], frozen=True, kw_only=True):

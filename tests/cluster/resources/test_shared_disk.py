@@ -112,6 +112,19 @@ def test_standby_refuses_the_disk_until_an_owner_with_a_container_is_fenced(tmp_
 
 
 @pytest.mark.slow
+def test_disk_that_is_still_mounted_where_it_was_prepared_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "new").mkdir()
+    with SharedDisk(tmp_path / "new", ["node2"]) as new, running_pair(tmp_path) as (c, _):
+        device = new.devices["node2"]
+        add = ("group", "add", f"Filesystem::{device}::/srv/new::ext4", "--dry-run", "--json")
+        assert c.run("node2", "mount", "--mkdir", device, "/srv/staging").code == 0
+        result = c.hbctl("node1", *add)
+        assert result.code == 1 and "adopt-other-directory" in result.out
+        assert c.run("node2", "umount", device).code == 0
+        assert c.hbctl("node1", *add).code == 0
+
+
+@pytest.mark.slow
 def test_claim_ends_in_maintenance_and_with_hbcored_and_an_existing_mount_is_critical(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, disk):
         until(lambda: is_claimed(c, "node2"))
