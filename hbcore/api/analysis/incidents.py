@@ -670,7 +670,7 @@ class _Narrator:
         times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         actions = [story.action]
-        if (restoration := self._advise_on_override(story) or self._advise_on_missed_shutdown()) is not None:
+        if (restoration := self._advise_on_override(story)) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
         return Incident(
             key=self._draft.key,
@@ -751,16 +751,6 @@ class _Narrator:
                 text = coded("step-with-origin", step=text, origin=origin)
         command = format_action(action, self._status.display_names)
         return replace(story.action, text=_to_message(text), command=command, action=action)
-
-    def _advise_on_missed_shutdown(self) -> NextAction | None:
-        """Return how to release the votes for an owner that has shut down, if one of the groups needs them."""
-        groups = (self._cluster.groups[item.group] for item in self._findings if item.code in UNAVAILABLE_CODES)
-        for reason in chain.from_iterable(group.reasons for group in groups):
-            if reason.code == "why-shutdown-missed":
-                node = _get_name(reason.coded, "node")
-                action = Action(verb="fence", node=node, confirm_off=True)
-                return self._advise("start-or-confirm", action=action, node=node)
-        return None
 
     def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
         """Return the secondary actions, and each alarm's remedy unless an action already covers it."""

@@ -14,7 +14,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
@@ -202,27 +202,12 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     for primary in dependents.list_primaries(state, group):
         if primary.configured.has_disabled_service and state.is_enabled(group.name):
             return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
-    if not location:
-        pending += _explain_missed_shutdown(state, group, now_ns)
     if not group.is_owner:
         return [*explain(_list_standby_codes(state, group, location, now_ns)), *pending, *pin]
     reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
     return reasons
-
-
-def _explain_missed_shutdown(state: EngineState, group: Group, now_ns: int) -> list[Message]:
-    """Return the message that no owner can be elected, because peers still vote for one that has shut down."""
-    if not group.exclusive or not state.uses_majority or not state.is_enabled(group.name):
-        return []
-    spare_votes = quorum.count_voters(state, now_ns) - state.majority
-    for owner in state.server_peers:
-        if owner.state(now_ns) is PeerState.LEFT and not state.is_being_fenced(owner.name):
-            voters = _list_voters(state, group, owner.name, now_ns)
-            if 0 <= spare_votes < len(voters):
-                return [make_message("why-shutdown-missed", node=owner.name, voters=abbreviate_names(voters))]
-    return []
 
 
 def _list_voters(state: EngineState, group: Group, node: str, now_ns: int) -> list[str]:

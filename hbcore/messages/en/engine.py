@@ -645,7 +645,6 @@ MESSAGES: dict[str, str] = {
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing-awaits-online": "its previous node is not fenced while every node that could take over is in standby",
-    "why-shutdown-missed": "{voters} missed the shutdown of {node}, which still holds a needed vote",
     "why-fencing": "waiting until its previous node is fenced",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",

@@ -153,7 +153,6 @@ MESSAGES: dict[str, str] = {
     "step-restore-nodes": "Bring back {node}: check power and network",
     "step-restore-or-force": "Bring back {node}. Only if they are off for good, force quorum",
     "step-confirm-off": "Make sure that {node} is powered off, then confirm it",
-    "step-start-or-confirm": "Bring back {node}, or make sure that it is off and confirm that",
     "step-start-or-fence": "Start the cluster software on {node}, or fence the node",
     "step-await-fencing": "Wait until the fence device confirms that {node} is off",
     "step-start-group": "Bring back {node}, or start {group} on another node",

@@ -480,7 +480,7 @@ def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
     assert [(item.kind, item.state) for item in cluster.list_incidents(1)] == [("node-fenced", "warning")]
 
 
-def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
+def test_shutdown_that_the_witness_has_missed_is_only_a_warning() -> None:
     cluster = boot_cluster(with_ping_node(with_fence_devices(build_cluster(3, witnesses=1, exclusive_groups=1))))
     owner, server, witness = cluster.sim.machines
     cluster.sim.network.firewalled.add(witness.index)
@@ -489,11 +489,7 @@ def test_confirmation_is_advised_if_the_witness_has_missed_a_shutdown() -> None:
     cluster.sim.run(3)
     cluster.sim.network.firewalled.clear()
     cluster.sim.run(6)
-    for machine in (server, witness):
-        assert cluster.list_incidents(machine.index)[0].action.action == confirm_off("node1")
-    assert server.run_command("fence", "node1") == ""
-    cluster.sim.run(3)
-    assert {item.state for item in cluster.list_incidents(1)} == {"warning"}
+    assert {item.state for item in cluster.list_incidents(server.index)} == {"warning"}
 
 
 def test_standby_is_not_lifted_first_after_a_failed_stop() -> None:
