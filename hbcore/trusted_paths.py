@@ -35,7 +35,7 @@ def open_private(path: str | Path, flags: int) -> int:
         info = os.fstat(fd)
         is_stdout = os.path.sameopenfile(fd, 1)  # under sudo, it belongs to the caller
         if not _has_trusted_owner(info) and not is_stdout:
-            raise OSError(errno.EEXIST, "belongs to another user; choose a new name", str(path))
+            raise OSError(errno.EEXIST, "belongs to another user; remove it first", str(path))
         if stat.S_ISREG(info.st_mode):
             os.fchmod(fd, 0o600)
             os.ftruncate(fd, 0)
@@ -79,7 +79,8 @@ def can_be_redirected(path: Path) -> bool:
     try:
         existing = path if os.path.lexists(path) else path.parent
         existing.stat()  # fails for a dangling link or a loop
-        return bool(path.parent.stat().st_mode & stat.S_ISVTX) or find_replaceable(existing) is not None
+        is_shared = path.parent.stat().st_mode & (stat.S_ISVTX | stat.S_IWGRP)  # the group's bits also reveal an ACL
+        return bool(is_shared) or find_replaceable(existing) is not None
     except OSError:
         return True
 

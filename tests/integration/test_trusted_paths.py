@@ -84,7 +84,7 @@ def test_history_of_another_user_is_refused(shared: Path, tmp_path: Path) -> Non
     assert (tmp_path / "private/1").exists() and not (shared / "ha.cf").exists()
 
 
-@pytest.mark.parametrize(("mode", "is_exported"), [(0o755, True), (0o777, False), (0o1777, False)])
+@pytest.mark.parametrize(("mode", "is_exported"), [(0o755, True), (0o775, False), (0o777, False), (0o1777, False)])
 def test_agents_get_no_log_that_others_can_replace(shared: Path, mode: int, is_exported: bool) -> None:
     shared.chmod(mode)
     env = build_environment("node1", shared, dict.fromkeys(("logfile", "debugfile"), str(shared / "log")))
