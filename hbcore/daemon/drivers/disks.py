@@ -131,14 +131,15 @@ class ReleaseCheck:
     async def verify(self, run: RunOperation, result: OperationFinished) -> OperationFinished:
         """Return the agent's result, or a failure if the file system has been unmounted but not released.
 
-        A successful stop waits for the release until its timeout. A status fails if another device is mounted.
+        A successful stop waits for the release until its timeout. A start or status fails if another device is mounted.
         """
         resource = run.resource
         if run.operation == "status" and result.outcome in NOT_RUNNING_OUTCOMES:
             return await self._verify_manual_stop(run, result)
-        if run.operation == "status" and result.outcome in RUNNING_OUTCOMES and (detail := self._check_mount(resource)):
+        has_succeeded = result.outcome in (OperationOutcome.OK, *RUNNING_OUTCOMES)
+        if run.operation != "stop" and has_succeeded and (detail := self._check_mount(resource)):
             return OperationFinished(run.op, OperationOutcome.FAILED, detail, result.duration_ns)
-        if not _needs_release(run) or result.outcome not in (OperationOutcome.OK, *RUNNING_OUTCOMES):
+        if not _needs_release(run) or not has_succeeded:
             return result
         if run.operation != "stop":
             if resource.instance_name not in self._mounted:

@@ -11,6 +11,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Literal
 
 import pytest
 
@@ -340,7 +341,10 @@ def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp
         assert (backup.mounted_on(), c.fence_count()) == ([], 0)
 
 
-def test_status_fails_only_if_the_mount_is_certainly_another_device(tmp_path: Path) -> None:
+@pytest.mark.parametrize("operation", ["status", "start"])
+def test_operation_fails_only_if_the_mount_is_certainly_another_device(
+    tmp_path: Path, operation: Literal["status", "start"]
+) -> None:
     engine = boot_both().nodes[0].engine
     assert engine is not None
     data = tmp_path / "my data"
@@ -348,9 +352,9 @@ def test_status_fails_only_if_the_mount_is_certainly_another_device(tmp_path: Pa
 
     def is_running(device: str, *args: str, directory: Path = data) -> bool:
         resource = Resource("Filesystem", "script", "Filesystem", (device, str(directory), *args))
-        result = OperationFinished(1, OperationOutcome.RUNNING)
+        result = OperationFinished(1, OperationOutcome.OK if operation == "start" else OperationOutcome.RUNNING)
         check = ReleaseCheck(engine.state, tmp_path / f"mounted-{Path(device).name}")
-        return asyncio.run(check.verify(RunOperation(1, "web", resource, "status", 0), result)) == result
+        return asyncio.run(check.verify(RunOperation(1, "web", resource, operation, 0), result)) == result
 
     with SharedDisk(tmp_path) as disk:
         mounted, other = disk.devices.values()
