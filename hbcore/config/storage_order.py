@@ -53,7 +53,7 @@ def _check_late_mounts(group: GroupDef, report: ProblemReport) -> None:
     service = ""
     is_first = True
     for index, resource in enumerate(resources):
-        if may_use_storage(resource):
+        if may_use_storage(resource) and not resource.policy.per_node:
             service = resource.name
         elif directory := find_mount_point(resource):
             if service and (is_first or not any(map(may_use_storage, resources[index:]))):

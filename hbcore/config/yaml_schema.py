@@ -72,7 +72,7 @@ def build_schema() -> Schema:
     batch = _record(
         [fence_devices.TOGETHER],
         required=[fence_devices.TOGETHER],
-        **{fence_devices.TOGETHER: {"type": "array", "items": _ref("fence_device")}},
+        **{fence_devices.TOGETHER: {"type": "array", "items": _ref("fence_device"), "minItems": 2}},
     )
     definitions = {
         "duration": _DURATION,

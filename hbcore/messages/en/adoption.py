@@ -35,7 +35,8 @@ MESSAGES = {
     "adopt-other-device": "{other} is mounted on {directory}, and would be used instead of {device}. Stop its service, "
     "copy the data to {device}, unmount {directory}, and remove it from /etc/fstab",
     "adopt-other-directory": "{device} is mounted on {other}, and would be corrupted if another node mounted it too. "
-    "Unmount it first. If each node has its own disk of that name, set the group's `disk_claim` to off",
+    "Unmount it first, or stop the group that has mounted it. If each node has its own disk of that name, set the "
+    "group's `disk_claim` to off",
     "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
     "its group's",
     "adopt-similar-units": "systemd may run the same service as {resource}. If so, run `systemctl disable --now "

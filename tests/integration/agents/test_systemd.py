@@ -50,9 +50,9 @@ async def test_result_of_another_job_is_ignored(units: SystemdDriver, there: Fak
     stop = asyncio.create_task(units.run(UNIT, "stop", 20))
     await there.job_started.wait()
     there.finish_job(f"{MANAGER_PATH}/job/2", "done")
-    there.finish_job(f"{MANAGER_PATH}/job/1", "canceled")
+    there.finish_job(f"{MANAGER_PATH}/job/1", "timeout")
     outcome, _, args = await stop
-    assert (outcome, args["result"]) == (OperationOutcome.FAILED, "canceled")
+    assert (outcome, args["result"]) == (OperationOutcome.FAILED, "timeout")
 
 
 async def test_job_is_requested_again_from_a_reexecuted_systemd(units: SystemdDriver, there: FakeSystemd) -> None:

@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from hbcore.model.config import Severity
-from tests.support.config.profiles import parse_config, parse_valid
+from tests.support.config.profiles import parse_config
+
+
+def get_exclusive_reason(groups: str) -> str:
+    config, _ = parse_config("", "", groups)
+    assert config is not None
+    return config.groups[0].exclusive_reason
 
 
 def list_errors(groups: str, *options: str) -> list[str]:
@@ -28,7 +34,7 @@ def list_errors(groups: str, *options: str) -> list[str]:
 )
 def test_group_with_a_writable_local_file_system_is_always_exclusive(mount: str) -> None:
     groups = f"node1 10.0.0.1 unknown {mount} db\n"
-    assert parse_valid("", "", groups).groups[0].exclusive_reason == "weight-filesystem"
+    assert get_exclusive_reason(groups) == "weight-filesystem"
     assert list_errors(groups, "exclusive: false") == ["filesystem-not-exclusive"]
     assert list_errors(groups, "resources: {Filesystem: {per_node: true}}") == ["per-node-storage"]
 
@@ -77,9 +83,7 @@ def test_declaration_that_cannot_be_true_is_refused(resource: str, policy: str, 
 
 def test_other_storage_is_recognized() -> None:
     assert list_errors("node1 10.0.0.1 ocf:heartbeat:ZFS::pool=a\n", "exclusive: false") == ["filesystem-not-exclusive"]
-    assert (
-        parse_valid("", "", "node1 10.0.0.1 db systemd:srv.mount app\n").groups[0].exclusive_reason == "weight-storage"
-    )
+    assert get_exclusive_reason("node1 10.0.0.1 db systemd:srv.mount app\n") == "weight-storage"
 
 
 @pytest.mark.parametrize(
