@@ -216,7 +216,7 @@ def _take_step(store: VersionStore, runtime_dir: Path, step: SyncStep) -> None:
         if step.action is SyncAction.RECOVER and not step.parents and step.version.digest != head.ref.digest:
             return  # the version is lost, as an alarm says
         if step.action is SyncAction.FETCH:
-            _fetch(store, head, runtime_dir, step.node)
+            _fetch(store, head, runtime_dir, step)
         elif step.version.number > head.number:
             _commit_own_files(store, head, step)
     except ConcurrentChangeError:
@@ -266,11 +266,11 @@ def _commit_own_files(store: VersionStore, head: StoredVersion, step: SyncStep) 
     store.commit([version], ha_cf.expected, old_ha_cf=ha_cf.data)
 
 
-def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: str) -> None:
+def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, step: SyncStep) -> None:
     """Commit the versions that a peer has and this node lacks, if hbcored could start with the newest."""
     on_disk = store.read_ha_cf()
     base = (store.read_version(head.replay_after) if head.replay_after else None) or head
-    fetched = asyncio.run(_download(runtime_dir, node, head, base))
+    fetched = asyncio.run(_download(runtime_dir, step, head, base))
     if not fetched:
         return
     if store.read_committed().id != head.id:
@@ -286,12 +286,15 @@ def _fetch(store: VersionStore, head: StoredVersion, runtime_dir: Path, node: st
     _commit_received(store, [*earlier, newest], fetched[-1].files, ha_cf)
 
 
-async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: StoredVersion) -> list[ConfigVersionInfo]:
+async def _download(
+    runtime_dir: Path, step: SyncStep, head: StoredVersion, base: StoredVersion
+) -> list[ConfigVersionInfo]:
     """Return a peer's versions after `base`, oldest first. The last one includes the secrets that this node needs.
 
     Raises:
         ControlError: The peer is unreachable or withholds its version, or that does not descend from `head`.
     """
+    node = step.node
     async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
         listed = await client.list_config_versions()
         lowest_useful = head.number if head.replay_after else head.number + 1
@@ -305,7 +308,10 @@ async def _download(runtime_dir: Path, node: str, head: StoredVersion, base: Sto
             raise ControlError(DIVERGED_CODE, node=node)
         known = base.number
         if base.ref not in lineage:  # the files were copied from a later version, and so was ha.cf
-            known = next((entry.number for entry in lineage if entry.digest == base.ref.digest), newest.number)
+            # That copy preceded any version committed since, which may differ from it only in ha.cf.
+            latest = head.number if head.replay_after else step.version.number
+            sources = (entry.number for entry in lineage if entry.digest == base.ref.digest and entry.number <= latest)
+            known = next(sources, newest.number)
         if known >= newest.number:
             newest = replace(newest, nodes=None, ha_cf=None)
         missed = [await client.get_config_version(entry.id) for entry in reversed(listed[1:]) if entry.number > known]

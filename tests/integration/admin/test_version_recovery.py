@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -84,6 +85,26 @@ def test_fetch_fails_if_only_an_older_version_overtakes_it(
     request = SyncRequest(store.read_committed().ref, SyncStep(SyncAction.FETCH, ConfigVersion(number, 7), "n1"))
     result = version_sync.synchronize(store.config_dir, store.config_dir, request)
     assert (result.failure is not None) is fails
+
+
+@pytest.mark.parametrize("has_adopted", [False, True])
+def test_new_node_applies_a_node_change_that_overtakes_its_first_fetch(
+    store: VersionStore, monkeypatch: pytest.MonkeyPatch, has_adopted: bool
+) -> None:
+    """Its files are a copy of version 2, which the peer still runs. Version 3 has the same shared files."""
+    own = store.read_committed()
+    copied = replace(own, files={**own.files, "hbcore.yaml": None}).derive(own.files, 2.0)
+    addition = replace(copied.derive(own.files, 3.0), nodes={"add": "n4"})
+    versions = {version.id: version_sync.version_to_api(version, with_files=True) for version in (addition, copied)}
+    peer = AsyncMock()
+    peer.list_config_versions.return_value = list(versions.values())
+    peer.get_config_version.side_effect = versions.get
+    monkeypatch.setattr(version_sync, "connect", Mock(return_value=nullcontext(peer)))
+    for action in (SyncAction.ADOPT, SyncAction.FETCH) if has_adopted else (SyncAction.FETCH,):
+        request = SyncRequest(store.read_committed().ref, SyncStep(action, copied.ref, "n1"))
+        config = version_sync.synchronize(store.config_dir, store.config_dir, request).config
+    assert config is not None and config.version == addition.ref
+    assert "n4" in config.nodes
 
 
 def recover(store: VersionStore, version: ConfigVersion, *parents: ConfigVersion) -> ConfigVersion:
