@@ -310,8 +310,8 @@ async def _download(
         if base.ref not in lineage:  # the files were copied from a later version, and so was ha.cf
             # That copy preceded any version committed since, which may differ from it only in ha.cf.
             latest = head.number if head.replay_after else step.version.number
-            sources = (entry.number for entry in lineage if entry.digest == base.ref.digest and entry.number <= latest)
-            known = next(sources, newest.number)
+            sources = [entry.number for entry in lineage if entry.digest == base.ref.digest] or [newest.number]
+            known = max((number for number in sources if number <= latest), default=min(sources))
         if known >= newest.number:
             newest = replace(newest, nodes=None, ha_cf=None)
         missed = [await client.get_config_version(entry.id) for entry in reversed(listed[1:]) if entry.number > known]
