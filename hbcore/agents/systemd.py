@@ -175,25 +175,16 @@ class SystemdDriver:
 
     async def is_active(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit is running."""
-        with contextlib.suppress(DBusError, OSError, EOFError):
-            async with asyncio.timeout(timeout_s):
-                active_state = await self._read_property(unit, "ActiveState")
-            return exit_status.classify_unit_state(active_state) is OperationOutcome.RUNNING
-        return False
+        active_state = await self._query_state(unit, "ActiveState", timeout_s)
+        return active_state is not None and exit_status.classify_unit_state(active_state) is OperationOutcome.RUNNING
 
     async def is_stopping(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit is being stopped."""
-        with contextlib.suppress(DBusError, OSError, EOFError):
-            async with asyncio.timeout(timeout_s):
-                return bool(await self._read_property(unit, "ActiveState") == "deactivating")
-        return False
+        return await self._query_state(unit, "ActiveState", timeout_s) == "deactivating"
 
     async def is_loaded(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit exists and is usable. During a reload, it answers only afterward."""
-        with contextlib.suppress(DBusError, OSError, EOFError):
-            async with asyncio.timeout(timeout_s):
-                return bool(await self._read_property(unit, "LoadState") == "loaded")
-        return False
+        return await self._query_state(unit, "LoadState", timeout_s) == "loaded"
 
     async def is_empty(self, unit: str, timeout_s: float) -> bool:
         """True if systemd says that the unit has no processes."""
@@ -307,6 +298,13 @@ class SystemdDriver:
             job_id, _ = await self._read_property(unit, "Job")
             return bool(job_id)
         return outcome is OperationOutcome.UNKNOWN and code == "unit-state"
+
+    async def _query_state(self, unit: str, name: str, timeout_s: float) -> str | None:
+        """Return a string property of the unit, or None if systemd fails to answer in time."""
+        with contextlib.suppress(DBusError, OSError, EOFError):
+            async with asyncio.timeout(timeout_s):
+                return str(await self._read_property(unit, name))
+        return None
 
     async def _read_property(self, unit: str, name: str, interface: str = "Unit") -> Any:
         (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "LoadUnit", "s", [unit])
