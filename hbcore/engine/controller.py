@@ -657,7 +657,7 @@ def _has_fault(group: Group, *, counts_checks: bool = True) -> bool | None:
 
 
 def on_stop_lifted(state: EngineState, group: Group, now_ns: int) -> None:
-    """Probe an exclusive group that an operator has started, who may have run it here by hand since the last probe.
+    """Probe an exclusive group before it starts again. Its services may have been started here by hand meanwhile.
 
     The heartbeat that acknowledges the command therefore reports an unknown state, for which the start waits.
     That heartbeat is awaited only for START_NOTICE_S by the wall clock, so a slow daemon or clock skew skips the wait.
