@@ -192,7 +192,9 @@ class Recorder:
             self.not_passed.add(test)
             self._record(test, report.outcome)
         if report.failed:
-            self._print(f"FAILED {test}\n{report.longreprtext}")  # the summary may be an hour away
+            # The summary may be an hour away. The sections have the logs of the nodes.
+            sections = "".join(f"\n--- {title}\n{text}" for title, text in report.sections)
+            self._print(f"FAILED {test}\n{report.longreprtext}{sections}")
         if report.when == "call" and report.passed:
             self.called.add(test)
         if report.when not in ("setup", "call"):  # the teardown, or the crash of a worker
