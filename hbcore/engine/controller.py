@@ -683,6 +683,7 @@ def on_stop_lifted(state: EngineState, group: Group, now_ns: int) -> None:
     """
     if group.exclusive and group.phase is GroupPhase.IDLE and not group.is_owner and not state.is_witness:
         group.lifecycle.probe_for_stray_copies(now_ns)
+        group.election.unclaimed_since_ns = 0  # the target's head start begins after the probe
 
 
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:

@@ -26,7 +26,7 @@ from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, OwnershipState
+from hbcore.model.heartbeat import NOT_APPLIED, Connectivity, GroupReport, GroupRunState, NodeMode, OwnershipState
 
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
@@ -34,6 +34,8 @@ CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbea
 DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
+# These end at about the same time on all nodes. The target's head start begins then, or at the end of a rollout.
+SHARED_BLOCKERS = (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER, Blocker.UNPROBED)
 # While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
 ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED, Blocker.CHANGE_PENDING)
 
@@ -341,11 +343,9 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         election.unclaimed_since_ns = 0
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
-    # The target's head start begins with the check result, the operator's start, the start of a prerequisite, or the
-    # end of the rollout.
     if (
         not election.unclaimed_since_ns
-        or blocker in (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER)
+        or blocker in SHARED_BLOCKERS
         or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group, now_ns))
     ):
         election.unclaimed_since_ns = now_ns
@@ -417,11 +417,15 @@ def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
-    """True if the peer `node` may be unready only because the group is new, or `hbctl group start` is on its way."""
+    """True if the peer `node` may be unready only until it has loaded the group, or heard of a start or a probe."""
     blocker = eligibility.find_blocker(state, node, group, now_ns)
     if _is_new(state, group, now_ns):
         return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
-    return blocker == Blocker.PEER_NOT_READY and state.peers[node].report.overrides_digest != state.overrides.digest()
+    if blocker != Blocker.PEER_NOT_READY:
+        return False
+    report = state.peers[node].report
+    may_await_probe = group.exclusive and report.mode is NodeMode.ONLINE
+    return may_await_probe or report.overrides_digest != state.overrides.digest()
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:

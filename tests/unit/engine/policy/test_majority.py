@@ -657,3 +657,18 @@ def test_group_that_is_started_right_after_its_stop_stays_on_its_preferred_node(
     assert sim.owners() == ["node1"]
     assert not sim.checker.counts["moving"]
     assert not sim.checker.counts["handed-over"]
+
+
+@pytest.mark.parametrize(("commanded", "slowest"), [(1, 1), (1, 2), (1, 3), (2, 3), (3, 2)])
+def test_started_database_runs_on_its_preferred_node_whichever_probe_ends_last(commanded: int, slowest: int) -> None:
+    sim = MajoritySim(database_config())
+    name = sim.node(1).config.groups[0].name
+    assert sim.node(1).run_command("group-stop", "", name) == ""
+    run_exclusively(sim, 2)
+    sim.node(1).disk_latency_ns = 200 * MS  # it would lose against a simultaneous claim
+    sim.node(slowest).agents[DB] = AgentBehavior(status_ns=2 * SECOND)
+    starts = sim.checker.counts["group-started"]
+    assert sim.node(commanded).run_command("group-start", "", name) == ""
+    run_exclusively(sim, 4)
+    assert nodes_running(sim) == ["node1"]
+    assert sim.checker.counts["group-started"] == starts + 1
