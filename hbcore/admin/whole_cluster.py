@@ -6,7 +6,7 @@ Both operations can be repeated after an interruption, and either one undoes the
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from functools import partial
 
 from hbcore.admin.cluster_nodes import ClusterNodes, require_applied, require_preview
@@ -19,6 +19,7 @@ from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.status import ClusterStatus
 
 JOIN_TIMEOUT_S = 60.0
+VERSION_TIMEOUT_S = 30.0  # for an outdated node to fetch and load the newest version
 POLL_INTERVAL_S = 0.25
 LIVE_CONTACTS = ("self", "two-way", "one-way")
 
@@ -157,18 +158,14 @@ def _describe_errors(errors: dict[str, ControlError]) -> Message | None:
 
 
 def _resume_groups(nodes: ClusterNodes, names: Collection[str], on_progress: ProgressCallback) -> ApplyResult:
-    """Wait until the nodes have joined each other, so that every group can start on its preferred node."""
+    """Wait until the nodes have joined and caught up, so that every group can start on its preferred node."""
     on_progress(make_message("start-all-joining"))
-    deadline = time.monotonic() + JOIN_TIMEOUT_S
-    while True:
-        statuses = {name: nodes.channels[name].query(DescribeNode()).status for name in names}
-        waiting = [name for name, status in statuses.items() if status is None or not _has_joined(status, names)]
-        if not waiting:
-            break
-        if time.monotonic() > deadline:
-            raise ControlError("start-all-not-joined", nodes=", ".join(waiting), seconds=round(JOIN_TIMEOUT_S))
-        time.sleep(POLL_INTERVAL_S)
-    for name, status in statuses.items():
+    if waiting := _wait_for_nodes(nodes, names, _has_joined, JOIN_TIMEOUT_S):
+        raise ControlError("start-all-not-joined", nodes=", ".join(waiting), seconds=round(JOIN_TIMEOUT_S))
+    # A node that stays outdated must not keep the groups down on the others.
+    _wait_for_nodes(nodes, names, _has_same_version, VERSION_TIMEOUT_S)
+    for name in names:
+        status = nodes.channels[name].query(DescribeNode()).status
         if status is not None and list_suspended(status):
             result = nodes.channels[name].apply(ResumeGroups(), "", on_progress)
             if result.refusal is not None and not result.changed:
@@ -177,7 +174,27 @@ def _resume_groups(nodes: ClusterNodes, names: Collection[str], on_progress: Pro
     return ApplyResult()
 
 
+def _wait_for_nodes(
+    nodes: ClusterNodes,
+    names: Collection[str],
+    is_ready: Callable[[ClusterStatus, Collection[str]], bool],
+    timeout_s: float,
+) -> list[str]:
+    """Wait until `is_ready(status, names)` holds on each node in `names`. Return those on which it does not."""
+    deadline = time.monotonic() + timeout_s
+    while True:
+        statuses = {name: nodes.channels[name].query(DescribeNode()).status for name in names}
+        waiting = [name for name, status in statuses.items() if status is None or not is_ready(status, names)]
+        if not waiting or time.monotonic() > deadline:
+            return waiting
+        time.sleep(POLL_INTERVAL_S)
+
+
 def _has_joined(status: ClusterStatus, names: Collection[str]) -> bool:
     return all(
         node.contact in ("self", "two-way") and node.state != "joining" for node in status.nodes if node.name in names
     )
+
+
+def _has_same_version(status: ClusterStatus, names: Collection[str]) -> bool:
+    return len({node.config_version for node in status.nodes if node.name in names}) == 1

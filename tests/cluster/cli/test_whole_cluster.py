@@ -27,7 +27,7 @@ SERVICE = """#!/bin/sh
 case $2 in
 start) touch /run/$1; echo "$(date +%s.%N) start $1" >>/var/log/calls ;;
 stop) [ ! -e /run/$1 ] || echo "$(date +%s.%N) stop $1" >>/var/log/calls; rm -f /run/$1 ;;
-status) [ -e /run/$1 ] && echo running || echo stopped ;;
+status) [ ! -e /run/slow-probe ] || sleep 5; [ -e /run/$1 ] && echo running || echo stopped ;;
 esac
 """
 FENCE_AGENT = """#!/bin/sh
@@ -99,7 +99,9 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
         assert not read_reply(hbctl("cluster", "stop", "--all", "--json"))["changed"]
 
         run_block(c, nodes, PRETEND_SYSTEMD)
+        run_block(c, nodes[-1:], "touch /run/slow-probe")  # the order of the probes must not affect placement
         assert read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
+        run_block(c, nodes[-1:], "rm /run/slow-probe")
         assert locate_groups(c) == {DB: "node1", APP: "node2"}
         assert take_calls(c, nodes) == ["start db node1", "start app node2"]
         assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
