@@ -34,7 +34,7 @@ CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbea
 DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
-# These end at about the same time on all nodes. The target's head start begins then, or at the end of a rollout.
+# These end at about the same time on all nodes, so the target's head start begins when they end.
 SHARED_BLOCKERS = (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER, Blocker.UNPROBED)
 # While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
 ROLLOUT_BLOCKERS = (Blocker.HOST_NOT_INSPECTED, Blocker.CONFIG_DIFFERS, Blocker.UNPROBED, Blocker.CHANGE_PENDING)
@@ -424,6 +424,7 @@ def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> b
     if blocker != Blocker.PEER_NOT_READY:
         return False
     report = state.peers[node].report
+    # A peer is unready until it has heard every probe result, and its heartbeat may predate the last one.
     may_await_probe = group.exclusive and report.mode is NodeMode.ONLINE
     return may_await_probe or report.overrides_digest != state.overrides.digest()
 

@@ -93,8 +93,11 @@ def test_group_leaves_a_node_where_its_service_dies_after_each_start(topology: T
         boot(c)
         move_to_node2(c)
         until(lambda: "node2" in c.starts())
-        c.wait_serving("node1")
-        assert c.starts()[-2:] == ["node2", "node1"]
+        # With voting, node1 does not claim the group for two deadtimes after its handover, so node3 may get it.
+        until(lambda: c.starts()[-1] != "node2", 90)
+        successor = c.starts()[-1]
+        c.wait_serving(successor)
+        assert c.starts()[-2:] == ["node2", successor]
         assert c.fence_count() == 0
 
 
