@@ -7,6 +7,7 @@ import re
 import string
 
 from hbcore.engine.engine import PEER_LOG_CODES
+from hbcore.engine.groups import blockers
 from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.engine.operator import planner
 from hbcore.messages import _CATALOG_MODULES, CATALOG, format_message
@@ -98,6 +99,12 @@ def test_every_engine_reason_has_a_message() -> None:
     assert {code for code, _ in PEER_LOG_CODES.values()} <= set(CATALOG)
     assert {f"asked-{verb}" for verb in planner.PLANNERS if verb not in PREVIEW_ONLY} <= set(CATALOG)
     assert {f"why-{code}" for code in OwnershipLoss} <= set(CATALOG)
+
+
+def test_every_local_blocker_can_be_shown_as_the_cause_of_a_handover() -> None:
+    host_problems = {value for name, value in vars(blockers).items() if name.isupper() and isinstance(value, str)}
+    local_blockers = {blocker for blocker in blockers.Blocker if not blocker.name.startswith("PEER_")}
+    assert not {code for code in host_problems | local_blockers if f"cause-{code}" not in CATALOG}
 
 
 def test_format_message_tolerates_unknown_codes_and_missing_arguments() -> None:
