@@ -31,6 +31,8 @@ case $operation in start) touch $file;; stop) rm -f $file;; *) [ -e $file ] && e
 def copy_setup(c: Cluster, setup: str) -> None:
     text = (TUTORIAL.parents[1] / setup / "ha.d/haresources").read_text()
     text = text.replace("192.168.100.1/", f"{SECOND_VIP}/")  # in the lab, that is node1's own address
+    # The option removes the implicit check of the file server, which would fail here and so prevent a failback.
+    text = text.replace("::nfs", "::nfs::port=2049")
     for node in NODES:
         write_file(c.directory(node, "config") / "haresources", text)
 
