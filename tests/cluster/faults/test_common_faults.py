@@ -61,6 +61,7 @@ def test_fault_is_one_incident_with_the_downtime_that_a_client_saw(name: str, tm
     fault = FAULTS[name]
     with running_cluster(fault, tmp_path / "ha.d") as c:
         injected_at = time.monotonic()
+        healthy_at = time.time()
         inject_and_settle(c, fault)
         incident = until(lambda: read_agreed_incident(c, fault.observers))
         assert incident.kind == fault.kind
@@ -68,6 +69,8 @@ def test_fault_is_one_incident_with_the_downtime_that_a_client_saw(name: str, tm
         for node in fault.observers:
             status, events = read_view(c, node)
             outages = [outage for outage in find_outages(events, status) if outage.is_confirmed]
+            # If node1 was the last to join, a failback has preceded the fault.
+            outages = [outage for outage in outages if outage.until is None or outage.until > healthy_at]
             assert len(outages) == fault.is_outage, outages
             for outage in outages:
                 assert_downtime_matches_client(c, outage, injected_at)
