@@ -53,6 +53,8 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     for node, state in c.call_lab("state")["nodes"].items():
         if state["power"] == "on" and not c.pids(node, "pulse"):
             c.power_off(node)  # `reset_cluster` boots it again without leftovers
+        elif state["power"] == "on":
+            c.kill(node, "pulse", "CONT")  # a failed test may have left it stopped
     reset_cluster(c)
     auditor.check()
 
@@ -233,7 +235,7 @@ def test_stalled_pulse_fails_over_without_interference_from_its_daemon(c: Cluste
         stopped_at = c.kill("node1", "pulse", "STOP")["at"]
         c.wait_served(by="node2")
         gap = c.report(stopped_at)["echo"]
-        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, (gap, c.call_api("node2", "events", limit=10))
         time.sleep(max(0.0, 6 - (time.monotonic() - stopped_at)))
         assert not {"peer-lost", "group-started"} & set(event_codes(c, "node1", after)), event_codes(c, "node1", after)
         c.kill("node1", "pulse", "CONT")
