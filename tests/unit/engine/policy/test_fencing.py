@@ -198,6 +198,9 @@ def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner
     sim.node(1).freeze()
     sim.run(9)
     assert sim.owners(DATABASE) == ["node1"], "the database may still be running on node1"
+    sim.partition(1)  # if it rejoined after the reset, it would get the database back without a takeover
+    sim.run(16)
+    assert sim.owners(DATABASE) == []
     sim.run(5)
     assert sim.owners(DATABASE) == ["node2"]
     assert sim.checker.counts["restarted by the watchdog"] == 1
