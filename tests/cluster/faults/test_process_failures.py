@@ -235,7 +235,7 @@ def test_stalled_pulse_fails_over_without_interference_from_its_daemon(c: Cluste
         stopped_at = c.kill("node1", "pulse", "STOP")["at"]
         c.wait_served(by="node2")
         gap = c.report(stopped_at)["echo"]
-        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, (gap, c.call_api("node2", "events", limit=10))
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
         time.sleep(max(0.0, 6 - (time.monotonic() - stopped_at)))
         assert not {"peer-lost", "group-started"} & set(event_codes(c, "node1", after)), event_codes(c, "node1", after)
         c.kill("node1", "pulse", "CONT")
