@@ -417,7 +417,7 @@ def _is_new(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def _awaits_start(state: EngineState, node: str, group: Group, now_ns: int) -> bool:
-    """True if the peer `node` may be unready only until it has loaded the group, or heard of a start or a probe."""
+    """True if the peer `node` is not ready, but may only be waiting for a new group, a start or a probe result."""
     blocker = eligibility.find_blocker(state, node, group, now_ns)
     if _is_new(state, group, now_ns):
         return blocker in (Blocker.PEER_NOT_READY, Blocker.CONFIG_DIFFERS)
