@@ -133,5 +133,5 @@ def test_cleanup_on_the_standby_is_accepted_while_a_failback_waits(cluster: Clus
     cluster.wait_served(by="node2")
     cluster.power_on("node1")
     until(lambda: placement_reasons(cluster, "node2").get("why-failback-waits"), 30)
-    until(lambda: cluster.status("node1")["nodes"][1]["unreachable"] is None, 30)
+    until(lambda: group_status(cluster, "node1")["node"] == HOST["node2"], 30)  # node1 has the owner's report
     assert cluster.call_api("node1", "plan", timeout=10, verb="cleanup", group=GROUP)["effects"]

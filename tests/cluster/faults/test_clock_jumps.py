@@ -47,6 +47,15 @@ def read_measured_downtime_ms(two: UmlCluster, name: str) -> float:
     return float(move["outage_ms"]) if move["is_measured"] else 0.0
 
 
+def has_events_of_both_nodes(two: UmlCluster, name: str) -> bool:
+    lines = two.run(name, "python -m hbcore.cli.hbctl events --json").splitlines()
+    return len({json.loads(line)["node"] for line in lines}) == 2
+
+
+def has_compared_clocks(two: UmlCluster, name: str) -> bool:
+    return "clock-differs" in two.event_codes(name)
+
+
 @pytest.mark.slow
 @pytest.mark.exclusive  # a guest that stalls under load logs the same events as one that mishandles a jump
 @pytest.mark.needs("linux.uml", "cc")
@@ -57,6 +66,8 @@ def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
     two.wait_served("one", 40)
     until(lambda: all("peer-two-way" in two.event_codes(name) for name in ("one", "two")))
     until(lambda: "group-started" in two.event_codes("one"))  # the address answers before that is logged
+    for name in ("one", "two"):  # otherwise the first comparison of the clocks could fall between the jumps
+        until(partial(has_events_of_both_nodes, two, name), 60)
     event_counts = {name: len(two.event_codes(name)) for name in ("one", "two")}
     steady_at = time.monotonic()
     for name in ("one", "two"):
@@ -75,8 +86,8 @@ def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
     two.wait_served("two", 30)
     two.run("one", START)
     two.wait_served("one", 60)
-    until(lambda: "clock-differs" in two.event_codes("one"), 60)
     for name in ("one", "two"):  # the failback is measured across clocks that are days apart
+        until(partial(has_compared_clocks, two, name), 60)
         assert until(partial(read_measured_downtime_ms, two, name), 60) < 30_000, name
     two.run("two", "date -s '+4 days'")
     two.power_off("one")
