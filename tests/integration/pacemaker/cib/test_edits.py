@@ -89,7 +89,9 @@ def test_groups_that_prefer_to_be_apart_share_the_last_node(tmp_path: Path, monk
     for ban in ("x avoids node2", "x avoids node3", "y avoids node2", "y avoids node3"):
         c.change(f"constraint add {ban}")
     assert c.locate("x", "Started") == c.locate("y", "Started") == ["node1"]
-    assert c.change("constraint add y prefers-apart x --score INFINITY").stops == ["y"]
+    preview = c.change("constraint add y prefers-apart x --score INFINITY")
+    assert list_effects(preview) == [("stop", "y", "node1")]
+    assert c.locate("y", "Started") == []
 
 
 def test_resource_that_is_alone_in_a_set_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -217,7 +217,7 @@ def move_beside_container(c: StockCluster) -> None:
 
 
 def fill_disks(c: StockCluster) -> None:
-    """Fill each disk until its database cannot start on any node, and follow the advice of the alarm."""
+    """Fill each disk until its database cannot start on any node, and follow the advice of `hbctl health`."""
     for service in c.disks:
         _fill_disk(c, service)
 
@@ -235,9 +235,11 @@ def _fill_disk(c: StockCluster, service: StockService) -> None:
         return not c.disks[service].mounted_on() and all(map(_read_full_disk_alarm, c.nodes))
 
     wait_for(has_failed_everywhere, f"{service.name} to fail on both nodes")
-    advice = _read_full_disk_alarm(c.node2)
-    assert service.data_dir in advice
-    for command in re.findall(r"`hbctl (.*?)`", advice):
+    assert service.data_dir in _read_full_disk_alarm(c.node2)
+    advice = c.run(c.node2, "hbctl health", code=2)
+    commands = re.findall(r"`hbctl (.*?)`", advice)
+    assert commands, advice
+    for command in commands:
         c.hbctl(f"{command} --yes")
     wait_for(partial(_is_started, c, service), f"the disk of {service.name} to be mounted")
     (owner,) = (node for node in c.nodes if node.name in c.disks[service].mounted_on())
