@@ -224,6 +224,8 @@ def fill_disks(c: StockCluster) -> None:
 
 def _fill_disk(c: StockCluster, service: StockService) -> None:
     backup = f"{service.data_dir}/backup"
+    if service.name == "postgresql":
+        c.run(c.node1, SWITCH_WAL)  # the first connection to a database writes a cache file, which needs space
     c.run(c.node1, f"cat /dev/zero >{backup}", code=1)
     wait_for(partial(_read_full_disk_alarm, c.node1), "the alarm of the running group")
     if service.name == "postgresql":
