@@ -165,3 +165,20 @@ def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str) -> No
     (observer,) = observers
     assert observer.violations == []
     assert observer.counts["ok"] and observer.counts["faulty"], observer.counts
+
+
+def test_failed_start_is_attributed_to_the_peer_on_which_it_failed() -> None:
+    """The best-ranked peer is in standby, and its start has not failed."""
+    config = build_cluster(3, 1)
+    (group,) = config.groups
+    world = start_healthy_cluster(config)
+    node1, node2, node3 = world.machines
+    for machine in (node2, node3):
+        machine.agents[group.name, group.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
+    assert node1.run_command("standby", node1.name) == ""
+    world.run(5)
+    status = status_of(node3)
+    assert status is not None
+    (reason,) = (reason for reason in status.groups[0].reasons if reason.code == "why-start-failed-peer")
+    assert node2.name in reason.text
+    assert node1.name not in reason.text

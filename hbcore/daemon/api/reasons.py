@@ -203,7 +203,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         if primary.configured.has_disabled_service and state.is_enabled(group.name):
             return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
     if not group.is_owner:
-        return [*explain(_list_standby_codes(state, group, location, now_ns)), *pending, *pin]
+        failed_peer = _explain_failed_peer(state, group, location, inputs, now_ns)
+        return [*explain(_list_standby_codes(state, group, location, now_ns)), *failed_peer, *pending, *pin]
     reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
@@ -232,7 +233,7 @@ def _list_owner_codes(state: EngineState, group: Group, now_ns: int) -> list[str
 
 
 def _list_standby_codes(state: EngineState, group: Group, location: str, now_ns: int) -> list[str]:
-    """Return why this node does not run the group, and whether another node could not start it."""
+    """Return why this node does not run the group."""
     code = explain_not_running(state, group, now_ns)
     if location in state.peers:
         if not code and state.pinned_node(group.name) == location:
@@ -240,10 +241,18 @@ def _list_standby_codes(state: EngineState, group: Group, location: str, now_ns:
         code = code or eligibility.find_local_blocker(state, group, now_ns)
         if code == Blocker.WITNESS:
             code = ""  # nobody expects the group here
-    codes = [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
-    if any(refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
-        codes.append("start-failed-peer")
-    return list(dict.fromkeys(codes))
+    return [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
+
+
+def _explain_failed_peer(
+    state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int
+) -> list[Message]:
+    """Return the message about the first peer that could not start the group, if there is one."""
+    for node, peer in state.peers.items():
+        if node != location and refuses_start(peer, group):
+            args = group_message_args(state, group, inputs.failures, now_ns, node)
+            return [make_message("why-start-failed-peer", **args)]
+    return []
 
 
 def explain_leader_checks(group: Group) -> list[Message]:
