@@ -182,3 +182,20 @@ def test_failed_start_is_attributed_to_the_peer_on_which_it_failed() -> None:
     (reason,) = (reason for reason in status.groups[0].reasons if reason.code == "why-start-failed-peer")
     assert node2.name in reason.text
     assert node1.name not in reason.text
+
+
+def test_waiting_failback_names_the_node_to_which_the_group_would_move() -> None:
+    """The preferred node is in standby, and the start has failed on the next one."""
+    config = build_cluster(3, 1)
+    (group,) = config.groups
+    world = start_healthy_cluster(config)
+    node1, node2, node3 = world.machines
+    node2.agents[group.name, group.resources[-1].name] = AgentBehavior(failing=frozenset({"start"}))
+    assert node1.run_command("standby", node1.name) == ""
+    world.run(15)
+    status = status_of(node3)
+    assert status is not None
+    (reason,) = status.groups[0].reasons
+    assert reason.code == "why-failback-failed-earlier"
+    assert node2.name in reason.text
+    assert node1.name not in reason.text

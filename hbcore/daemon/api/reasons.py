@@ -17,7 +17,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
-from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.placement import FAILBACK_TARGET_CODES, choose_placement, find_failback_target
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
@@ -205,7 +205,10 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     if not group.is_owner:
         failed_peer = _explain_failed_peer(state, group, location, inputs, now_ns)
         return [*explain(_list_standby_codes(state, group, location, now_ns)), *failed_peer, *pending, *pin]
-    reasons = [*pending, *explain(_list_owner_codes(state, group, now_ns)), *pin]
+    codes = _list_owner_codes(state, group, now_ns)
+    if any(code in FAILBACK_TARGET_CODES for code in codes):
+        args["preferred_node"] = find_failback_target(state, group, now_ns)
+    reasons = [*pending, *explain(codes), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
     return reasons

@@ -24,6 +24,8 @@ FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `G
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 DEPENDENT_WAITS = "dependent-waits"  # a move for a dependent is due, but may not begin yet
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED, DEPENDENT_WAITS)  # these end with time alone
+# These concern the node that `find_failback_target` returns, which need not be the preferred one.
+FAILBACK_TARGET_CODES = ("failback-waits", FAILBACK_DELAYED, FAILBACK_AFTER_START, FAILBACK_FAILED_EARLIER)
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART, Blocker.DEPENDENT)
 
@@ -198,6 +200,14 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
     return Placement(state.node_name, wait) if wait else Placement(target, reason)
 
 
+def find_failback_target(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the best node that ranks above this one and can run the group; `state.failback_node` if none can."""
+    for node in target_placement.list_wanted_nodes(state, group, state.node_name):
+        if not eligibility.find_move_blocker(state, node, group, now_ns):
+            return node
+    return state.failback_node(group)
+
+
 def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code of the reason why the group stays on this node; "" if this is its preferred node."""
     first = state.failback_node(group)
@@ -208,8 +218,7 @@ def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
         return eligibility.find_move_blocker(state, first, group, now_ns) or constraint
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"
-    ahead = target_placement.list_wanted_nodes(state, group, state.node_name)
-    node = next((node for node in ahead if not eligibility.find_move_blocker(state, node, group, now_ns)), first)
+    node = find_failback_target(state, group, now_ns)
     if code := eligibility.find_move_blocker(state, node, group, now_ns):
         return code
     if _is_occupied(state, group, node, now_ns):
