@@ -24,7 +24,7 @@ FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `G
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 DEPENDENT_WAITS = "dependent-waits"  # a move for a dependent is due, but may not begin yet
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED, DEPENDENT_WAITS)  # these end with time alone
-# These concern the node that `find_failback_target` returns, which need not be the preferred one.
+# These usually concern the node that `find_failback_target` returns, which need not be the preferred one.
 FAILBACK_TARGET_CODES = ("failback-waits", FAILBACK_DELAYED, FAILBACK_AFTER_START, FAILBACK_FAILED_EARLIER)
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART, Blocker.DEPENDENT)
@@ -201,7 +201,10 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
 
 
 def find_failback_target(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the best node that ranks above this one and can run the group; `state.failback_node` if none can."""
+    """Return the first wanted node without a move blocker, or else `state.failback_node`.
+
+    This only explains a wait. `find_target` decides the move, and also skips nodes on which the group failed earlier.
+    """
     for node in target_placement.list_wanted_nodes(state, group, state.node_name):
         if not eligibility.find_move_blocker(state, node, group, now_ns):
             return node
