@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.api.analysis.clocks import CLOCK_CODES
 from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import MOVE_CODES, until
 from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, UmlCluster
@@ -53,7 +54,7 @@ def has_events_of_both_nodes(two: UmlCluster, name: str) -> bool:
 
 
 def has_compared_clocks(two: UmlCluster, name: str) -> bool:
-    return "clock-differs" in two.event_codes(name)
+    return any(code in CLOCK_CODES for code in two.event_codes(name))
 
 
 @pytest.mark.slow
