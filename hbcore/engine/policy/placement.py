@@ -24,7 +24,7 @@ FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `G
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 DEPENDENT_WAITS = "dependent-waits"  # a move for a dependent is due, but may not begin yet
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED, DEPENDENT_WAITS)  # these end with time alone
-# These usually concern the node that `find_failback_target` returns, which need not be the preferred one.
+# The messages for these codes name the result of `find_failback_target` instead of the preferred node.
 FAILBACK_TARGET_CODES = ("failback-waits", FAILBACK_DELAYED, FAILBACK_AFTER_START, FAILBACK_FAILED_EARLIER)
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART, Blocker.DEPENDENT)
@@ -203,7 +203,8 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
 def find_failback_target(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the first wanted node without a move blocker, or else `state.failback_node`.
 
-    This only explains a wait. `find_target` decides the move, and also skips nodes on which the group failed earlier.
+    The result is used only in status messages. The actual destination is chosen by `find_target`, which also skips
+    nodes on which the group has failed.
     """
     for node in target_placement.list_wanted_nodes(state, group, state.node_name):
         if not eligibility.find_move_blocker(state, node, group, now_ns):

@@ -230,10 +230,10 @@ def test_hbcored_frozen_for_eight_seconds_fails_over_and_back(c: Cluster) -> Non
 
 @pytest.mark.slow
 def test_stalled_pulse_fails_over_although_its_daemon_runs(c: Cluster) -> None:
-    """The daemon must not declare the peer lost or start the group, and must stop probing once it notices the stall.
+    """While pulse is stalled, its daemon must neither declare the peer lost nor start the group.
 
-    Until then, the peer mistakes its probes for a competing claim: first the routine probe, if that is due, and then
-    the probes for the late heartbeats.
+    The daemon probes the address until it detects the stall. The peer treats these probes as a competing claim, and
+    can back off twice: after a routine probe, and after the probes that late heartbeats cause.
     """
     after = last_event_id(c, "node1")
     peer_after = last_event_id(c, "node2")
