@@ -108,9 +108,10 @@ def test_key_confirms_a_plan_only_after_the_terminal_has_displayed_it() -> None:
         wait_until_drawn(b"Apply")
         terminal.type("yy")
         press_until("c", CLIPBOARD)  # keys are handled in order, so the earlier ones have been dropped or applied
-        assert b"Done after" not in terminal.out and b"Running" not in terminal.out
-        press_until("y", b"Done after")
-        terminal.until(b"Done after")
+        assert b"DEGRADED" not in terminal.out and b"Running" not in terminal.out
+        # Wait for the state, not the outcome: on the dashboard, `y` copies and replaces that message.
+        press_until("y", b"DEGRADED")
+        terminal.until(b"DEGRADED")
 
 
 def test_exits_when_its_terminal_is_closed() -> None:
