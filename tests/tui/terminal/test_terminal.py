@@ -108,8 +108,10 @@ def test_key_confirms_a_plan_only_after_the_terminal_has_displayed_it() -> None:
         wait_until_drawn(b"Apply")
         terminal.type("yy")
         press_until("c", CLIPBOARD)  # keys are handled in order, so the earlier ones have been dropped or applied
-        assert b"DEGRADED" not in terminal.out and b"Running" not in terminal.out
-        # Wait for the state, not the outcome: on the dashboard, `y` copies and replaces that message.
+        assert b"Done after" not in terminal.out and b"Running" not in terminal.out
+        assert b"DEGRADED" not in terminal.out
+        # On the dashboard, `y` is the Copy key, so a repeated press can replace the completion message before it is
+        # drawn. The cluster's health remains visible.
         press_until("y", b"DEGRADED")
         terminal.until(b"DEGRADED")
 
