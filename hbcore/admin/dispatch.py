@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -18,6 +18,7 @@ import msgspec
 from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 from hbcore.api.command_support import HBCORED, PACEMAKER, require_command
 from hbcore.api.errors import ControlError
+from hbcore.api.requests.adoption import ResourceRef
 from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.migration import BeginMigration
 from hbcore.api.sanitize import MalformedMessageError, decode
@@ -108,12 +109,14 @@ class ChangePlan(msgspec.Struct, frozen=True):
             only if the preview has changes and no errors, and raises `ControlError` on failure.
         base_changed_code: The message code of the refusal if the confirmed preview had another `base`.
         running_on: The nodes on which the resources that it adds already run, the best one to keep them first.
+        adopted: The node of each resource that it adds and that keeps running there without a restart.
     """
 
     preview: DraftResult
     apply: Callable[[ProgressCallback], ApplyResult]
     base_changed_code: str = "review-changed"
     running_on: Sequence[str] = ()
+    adopted: Mapping[ResourceRef, str] = {}
 
     def add_findings(self, findings: Sequence[ConfigFinding]) -> ChangePlan:
         """Return this plan with further findings, which concern all nodes."""

@@ -18,7 +18,7 @@ from hbcore.checks.base import CheckResult, HealthCheck
 from hbcore.checks.health_monitor import HealthMonitor
 from hbcore.checks.runner import CheckImplementation, CheckRunner
 from hbcore.host.timer_alignment import seconds_until_tick
-from hbcore.model.config import SECOND, CheckKind
+from hbcore.model.config import SECOND, CheckDef, CheckKind
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
 
@@ -28,12 +28,7 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     if not (line := await _read_line(reader)):
         return
     setup = msgspec.json.decode(line, type=CheckerSetup)
-    local_kinds: dict[str, CheckImplementation] = {
-        CheckKind.RUN: CommandChecker(setup.environment, Path(setup.pid_dir)).run,
-        CheckKind.SYSTEMD: UnitChecker().run,
-        CheckKind.LINK: check_link,
-    }
-    async with CheckRunner(local_kinds, http=setup.expects_http) as runner:
+    async with _create_runner(setup) as runner:
         reporter = CheckReporter(runner)
         report_task = asyncio.create_task(reporter.run(writer))
         try:
@@ -47,6 +42,21 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         finally:
             report_task.cancel()
             await reporter.monitor.close()
+
+
+async def run_once(setup: CheckerSetup, definition: CheckDef) -> CheckResult:
+    """Run a check once in this process, as `serve` would. Raises `CheckNotRunError` after a local error."""
+    async with _create_runner(setup) as runner:
+        return await runner.run(build_check(CheckRequest(0, definition, for_resource=False)))
+
+
+def _create_runner(setup: CheckerSetup) -> CheckRunner:
+    local_kinds: dict[str, CheckImplementation] = {
+        CheckKind.RUN: CommandChecker(setup.environment, Path(setup.pid_dir)).run,
+        CheckKind.SYSTEMD: UnitChecker().run,
+        CheckKind.LINK: check_link,
+    }
+    return CheckRunner(local_kinds, http=setup.expects_http)
 
 
 async def _read_line(reader: asyncio.StreamReader) -> bytes:

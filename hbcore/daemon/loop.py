@@ -175,9 +175,8 @@ class DaemonLoop:
             is_disk_locked=lambda: bool(self._scsi_key.error),
             get_held_groups=lambda: self._follower.held_groups,
         )
-        log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
         search_paths = build_agent_paths(Path(hello.config_dir))
-        env = self._environment = build_environment(hello.node, Path(hello.config_dir), log_options)
+        env = self._environment = build_environment(hello.node, Path(hello.config_dir), config.log_options)
         self._directors = DirectorSupervisor(
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
         )
@@ -193,7 +192,7 @@ class DaemonLoop:
             addresses=addresses,
             now_ns=clock.now_ns,
             format_message=coded,
-            logs=log_options,
+            logs=config.log_options,
             run_query=capture_output,
             run_director=self._directors.run_operation,
             run_source_address=source_routes.run_operation,
@@ -431,9 +430,11 @@ class DaemonLoop:
             self._create_drbd_driver()
 
     def _start_checks(self) -> None:
-        from hbcore.daemon.monitors.checks import CheckSupervisor  # a node without checks does not pay for it
+        from hbcore.daemon.monitors.checks import PID_DIR_NAME, CheckSupervisor  # only nodes with checks pay for it
 
-        checks = CheckSupervisor(self._engine.state, self._runtime / "checks", self._environment, self._step, self._log)
+        checks = CheckSupervisor(
+            self._engine.state, self._runtime / PID_DIR_NAME, self._environment, self._step, self._log
+        )
 
         async def run_when_ready() -> None:
             await self._ready.wait()

@@ -872,6 +872,11 @@ class ClusterConfig(Struct, frozen=True):
         return tuple(name for name in self.nodes if name != node)
 
     @property
+    def log_options(self) -> dict[str, str | None]:
+        """The settings that tell scripts where to log, by their names in ha.cf."""
+        return {"logfile": self.logfile, "debugfile": self.debugfile, "logfacility": self.logfacility}
+
+    @property
     def virtual_ips(self) -> set[str]:
         """The virtual IP addresses of all groups, without prefixes."""
         return {address.ip for group in self.groups for address in group.addresses}

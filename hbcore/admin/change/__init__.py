@@ -9,7 +9,7 @@ calls to the nodes. There, the helper process `hbcore.admin.worker` validates th
 `identities` matches the new groups with the old ones, and `two_versions` commits a change that must stop groups first.
 
 `adoption` decides what happens to the existing copies of the services that a change adds, and `adoption_step` does that
-before the change is written.
+before the change is written. Before that, `check_trial` runs the health checks that a command adds.
 
 On a Pacemaker cluster, `cib` previews and applies the same requests as a patch of the CIB.
 

@@ -67,6 +67,7 @@ class AdoptionPlan(Struct, frozen=True):
         requests: The request for each node that has something to stop or disable.
         findings: The warnings and errors for each node.
         running_on: The nodes that have copies, those with the most first. Per-node services do not count.
+        adopted: The node of each resource that already runs where its group will, and is not restarted.
     """
 
     owners: Mapping[str, str]
@@ -74,6 +75,7 @@ class AdoptionPlan(Struct, frozen=True):
     requests: dict[str, AdoptServices]
     findings: dict[str, list[ConfigFinding]]
     running_on: list[str]
+    adopted: dict[ResourceRef, str]
 
 
 def build_inspection(files: FileContents, old_groups: Sequence[GroupDef] = ()) -> InspectServices:
@@ -162,7 +164,18 @@ class _AdoptionPlanner:
             {node: request for node, request in requests.items() if describe_steps(request)},
             {node: [f for copy in found for f in self._check(copy, node)] for node, found in self._copies.items()},
             [node for node, _ in counts.most_common()],
+            {ref: node for group in self._groups.values() for ref, node in self._list_adopted(group)},
         )
+
+    def _list_adopted(self, group: GroupDef) -> Iterator[tuple[ResourceRef, str]]:
+        """Yield the new resources that run on the group's node, as do all services before them."""
+        node = self._placement.owners.get(group.name, "")
+        for resource in _list_services(group):
+            ref = ResourceRef(group=group.name, name=resource.name)
+            if node in self._found_on.get(ref, ()):
+                yield ref, node
+            elif not self._placement.is_managed(group.name, resource, node):
+                return
 
     def _must_stop(self, ref: ResourceRef, node: str) -> bool:
         has_owner = ref.group in self._placement.owners

@@ -63,7 +63,9 @@ def add_adoption(plan: ChangePlan, context: AdminContext, draft: Changeset) -> C
                 messages += adoption.describe_undo(planned.requests[node], node)
             return ApplyResult(changed=True, refusal=error.message, messages=messages)
 
-    extended = ChangePlan(_extend_preview(plan.preview, planned), apply, running_on=planned.running_on)
+    extended = ChangePlan(
+        _extend_preview(plan.preview, planned), apply, running_on=planned.running_on, adopted=planned.adopted
+    )
     if extended.preview.base != plan.preview.base:
         extended = replace(extended, base_changed_code="adopt-changed")
     if absent := [node for node in nodes if node not in copies]:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, local_change, two_versions
+from hbcore.admin.change import changeset, check_trial, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -40,6 +40,7 @@ def plan_file_change(
     policy: EditPolicy = EditPolicy.REFUSE,
     restore: tuple[StateChange, ...] = (),
     predecessors: Mapping[str, str] | None = None,
+    try_checks: bool = False,
 ) -> ChangePlan:
     """Validate a change of the configuration files on every node, and return its plan.
 
@@ -52,6 +53,7 @@ def plan_file_change(
         policy: See `changeset.prepare`.
         restore: See `Changeset.restore`.
         predecessors: See `Changeset.known_predecessors`.
+        try_checks: Refuse a new health check that fails on its running service; see `check_trial`.
 
     Raises:
         ControlError: See `changeset.prepare`.
@@ -75,7 +77,8 @@ def plan_file_change(
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft), *_list_outcomes(draft)]
-        return add_adoption(plan, context, draft).add_findings(findings)
+        plan = add_adoption(plan, context, draft).add_findings(findings)
+        return check_trial.add_trials(plan, draft) if try_checks else plan
 
     draft = prepare(after, ha_cf)
     with ThreadPoolExecutor(1) as pool:  # the probe only waits for replies

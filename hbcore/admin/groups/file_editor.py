@@ -83,8 +83,11 @@ class GroupFileEditor:
         self.notes: list[ConfigFinding] = []
         self._require_valid_files()
 
-    def plan(self) -> ChangePlan:
-        """Validate the draft on all nodes and return the change. Checks that it left unused are removed."""
+    def plan(self, *, try_checks: bool = False) -> ChangePlan:
+        """Validate the draft on all nodes and return the change. Checks that it left unused are removed.
+
+        A command that can add a health check sets `try_checks`, unless it is forced; see `change.check_trial`.
+        """
         files = group_edit.remove_unused_checks(self._original, self.files)
         after = {**self._before, **self._other_files, **dict.fromkeys(self._deleted_files)}
         if files.haresources != self._original.haresources:
@@ -96,7 +99,7 @@ class GroupFileEditor:
         names = [group.name for group in parse_draft(after).groups]
         # A request either adds or deletes a group, or else edits the lines in place.
         predecessors = dict(zip(names, old_names, strict=True)) if len(names) == len(old_names) else None
-        plan = plan_file_change(self._context, self._before, after, predecessors=predecessors)
+        plan = plan_file_change(self._context, self._before, after, predecessors=predecessors, try_checks=try_checks)
         plan = plan.add_findings([*errors, *self.notes])
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return replace(plan, preview=replace(plan.preview, files=diffs))

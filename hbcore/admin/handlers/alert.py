@@ -53,7 +53,7 @@ _STORED_PATH = re.compile(rf"{SECRETS_DIR}/alert-([\w-]+)\.[0-9a-f]+")
 class _LocalYamlEditor(GroupFileEditor):
     """An editor for hbcore.yaml on a Pacemaker node, which has no other configuration file and no way to its peers."""
 
-    def plan(self) -> ChangePlan:
+    def plan(self, *, try_checks: bool = False) -> ChangePlan:
         context = self._context
         old = encode_text(self._original.yaml)
         new = encode_text(self.yaml)

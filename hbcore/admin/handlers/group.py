@@ -20,7 +20,7 @@ def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
     old = editor.config
     editor.add_group(request)
     editor.notes += protection.list_hbcored_notes(old, editor.config)
-    plan = editor.plan()
+    plan = editor.plan(try_checks=not request.force)
     if plan.running_on and not request.settings.prefer:  # a running service has its data on that node
         return plan_add(replace(request, settings=replace(request.settings, prefer=plan.running_on[0])), context)
     return plan
@@ -44,7 +44,7 @@ def plan_edit(request: EditGroup, context: AdminContext) -> ChangePlan:
         old = editor.config
         editor.edit_group(group, request)
         editor.notes += protection.list_hbcored_notes(old, editor.config)
-    return editor.plan()
+    return editor.plan(try_checks=not request.force)
 
 
 @plan_change.register

@@ -67,6 +67,7 @@ class AddGroup(ChangeRequest, frozen=True, kw_only=True):
         resources: Its resources, in start order.
         settings: Its settings.
         servers: The real servers of a new virtual service on the group's address (hbcored only).
+        force: Do not try new health checks on the running service first.
     """
 
     COMMAND = "group add"
@@ -75,6 +76,7 @@ class AddGroup(ChangeRequest, frozen=True, kw_only=True):
     resources: Annotated[list[str], Meta(min_length=1, max_length=MAX_ITEMS)]
     settings: GroupSettings = GroupSettings()
     servers: WordList = []
+    force: bool = False
 
 
 class ResourceAddition(OptionSet, frozen=True, kw_only=True):
@@ -100,6 +102,7 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
         add: The resources to add.
         set: The resources to replace, each with its replacement.
         start_order: Existing resources in their new start order. The others keep their positions.
+        force: Do not try new health checks on the running service first.
     """
 
     COMMAND = "group edit"
@@ -111,6 +114,7 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
     add: Annotated[list[ResourceAddition], Meta(max_length=MAX_ITEMS)] = []
     set: PairList = []
     start_order: WordList = []
+    force: bool = False
 
     def format_field(self, name: str, value: Any) -> Iterator[str]:
         return super().format_field("add" if name == "resource" else name, value)

@@ -1,4 +1,4 @@
-"""Requests that set and remove the health checks of resources and groups. Only hbcored has health checks."""
+"""Requests that set, try and remove the health checks of resources and groups. Only hbcored has health checks."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
-from hbcore.api.requests.base import ChangeRequest, OptionSet
+from hbcore.api.requests.base import ChangeRequest, OptionSet, QueryRequest
+from hbcore.api.schema.base import ApiStruct, Message
 
 Threshold = Annotated[int, Meta(ge=1, le=1000)]
 
@@ -51,6 +52,7 @@ class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):
         group: As in `EditResource.group`.
         check: The settings to change.
         remove: Remove the check.
+        force: Do not try the check on the running service first.
     """
 
     COMMAND = "resource check"
@@ -60,6 +62,7 @@ class SetResourceCheck(ChangeRequest, frozen=True, kw_only=True):
     group: str | None = None
     check: CheckSettings = CheckSettings()
     remove: bool = False
+    force: bool = False
 
 
 class SetGroupCheck(ChangeRequest, frozen=True, kw_only=True):
@@ -72,6 +75,7 @@ class SetGroupCheck(ChangeRequest, frozen=True, kw_only=True):
         check: The settings to change.
         all_fail: Whether the group keeps running or stops if no node passes its checks.
         remove: Remove the check from the group.
+        force: Do not try the check on the running service first.
     """
 
     COMMAND = "group check"
@@ -82,3 +86,31 @@ class SetGroupCheck(ChangeRequest, frozen=True, kw_only=True):
     check: CheckSettings = CheckSettings()
     all_fail: Literal["keep", "stop"] | None = None
     remove: bool = False
+    force: bool = False
+
+
+class TrialResult(ApiStruct, frozen=True, kw_only=True):
+    """The result of one run of a health check. `output` describes it, with secrets masked."""
+
+    passed: bool
+    output: Message
+
+
+class TryCheck(QueryRequest[TrialResult], frozen=True, kw_only=True):
+    """Run a health check once on this node. This is a step of the changes that add one, and has no command of its own.
+
+    Attributes:
+        haresources: The contents of that file after the change.
+        yaml: Those of hbcore.yaml, which defines the check.
+        group: The ID of the check's group.
+        resource: The name of its resource; "" for a check of the group.
+        name: The name of the check.
+    """
+
+    COMMAND = "resource check"
+
+    haresources: bytes
+    yaml: bytes
+    group: str
+    resource: str
+    name: str

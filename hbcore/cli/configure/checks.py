@@ -23,6 +23,7 @@ _check_options = combine_decorators(
     option("--user", metavar="USER", help="help-health-check-user"),
     option("--leader", metavar="true|false", type=click.Choice(("true", "false", "")), help="help-health-check-leader"),
     option("--remove", is_flag=True, help="help-health-check-remove"),
+    option("--force", is_flag=True, help="help-health-check-force"),
 )
 
 
@@ -31,8 +32,10 @@ _check_options = combine_decorators(
 @_check_options
 @option("--group", metavar="GROUP", help="help-resource-of-group")
 @edit_options
-def resource_check(invocation: Invocation, resource: str, group: str | None, remove: bool, **check: Any) -> int:
-    request = SetResourceCheck(resource=resource, group=group, check=CheckSettings(**check), remove=remove)
+def resource_check(
+    invocation: Invocation, resource: str, group: str | None, *, remove: bool, force: bool, **check: Any
+) -> int:
+    request = SetResourceCheck(resource=resource, group=group, check=CheckSettings(**check), remove=remove, force=force)
     return run_change(invocation, request)
 
 
@@ -44,11 +47,15 @@ def resource_check(invocation: Invocation, resource: str, group: str | None, rem
 @edit_options
 def group_check(
     invocation: Invocation,
+    *,
     group: str,
     name: str | None,
     all_fail: Literal["keep", "stop"] | None,
     remove: bool,
+    force: bool,
     **check: Any,
 ) -> int:
-    request = SetGroupCheck(group=group, name=name, check=CheckSettings(**check), all_fail=all_fail, remove=remove)
+    request = SetGroupCheck(
+        group=group, name=name, check=CheckSettings(**check), all_fail=all_fail, remove=remove, force=force
+    )
     return run_change(invocation, request)

@@ -47,6 +47,7 @@ _settings_options = combine_decorators(
     option("--policy", metavar="RESOURCE:KEY=VALUE", multiple=True, help="help-group-policy"),
     option("--resource-check", metavar="RESOURCE KEY=VALUE", nargs=2, multiple=True, help="help-group-resource-check"),
     option("--check", metavar="NAME KEY=VALUE", nargs=2, multiple=True, help="help-group-set-check"),
+    option("--force", is_flag=True, help="help-health-check-force"),
     option("--clone", type=click.Choice(("yes", "promotable", "no")), pacemaker_only=True, help="help-group-clone"),
     option("--meta", metavar="NAME=VALUE", multiple=True, pacemaker_only=True, help="help-meta"),
 )
@@ -64,8 +65,12 @@ def _build_settings(**settings: Any) -> GroupSettings:
 @_settings_options
 @option("--servers", metavar="SERVER,...", multiple=True, callback=_split_names, help="help-group-servers")
 @edit_options
-def add(invocation: Invocation, resources: Sequence[str], servers: list[str] | None, **settings: Any) -> int:
-    request = AddGroup(resources=fill_passwords(resources), settings=_build_settings(**settings), servers=servers or [])
+def add(
+    invocation: Invocation, resources: Sequence[str], servers: list[str] | None, force: bool, **settings: Any
+) -> int:
+    request = AddGroup(
+        resources=fill_passwords(resources), settings=_build_settings(**settings), servers=servers or [], force=force
+    )
     return run_change(invocation, request)
 
 
@@ -115,6 +120,7 @@ def edit(
     replaced: Sequence[tuple[str, str]],
     drop: Sequence[str],
     start_order: Sequence[str],
+    force: bool,
     **settings: Any,
 ) -> int:
     request = EditGroup(
@@ -124,6 +130,7 @@ def edit(
         add=_pair_additions(added, after),
         set=[(old, fill_passwords([new])[0]) for old, new in replaced],
         start_order=list(start_order),
+        force=force,
     )
     return run_change(invocation, request)
 

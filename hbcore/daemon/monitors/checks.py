@@ -13,7 +13,7 @@ import asyncio
 import itertools
 import socket
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,6 +33,7 @@ from hbcore.model.effects import LogCallback
 from hbcore.model.events import CheckChanged
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
 
+PID_DIR_NAME = "checks"  # in the runtime directory
 TICK_S = 1.0
 HANG_TIMEOUT_S = 5.0  # without a report; also the margin of a result's maximum age
 START_TIMEOUT_S = 60.0  # until the first report; the imports are slow on an overloaded host
@@ -240,7 +241,7 @@ class CheckSupervisor:
         for report in reports:
             if (record := self._records.get(report.id)) is None:  # its resource has stopped or restarted since
                 continue
-            record.output = coded(report.code, **{name: _summarize(value) for name, value in report.args})
+            record.output = describe_result(report.code, report.args)
             if report.ran:
                 record.checked_at, record.renewed_s = time.time() - report.age_s, self._clock_s
                 states.append((record, report.passing))
@@ -271,6 +272,11 @@ async def _reap(process: asyncio.subprocess.Process) -> None:
                 await process.wait()
         except TimeoutError:
             kill_process(process)
+
+
+def describe_result(code: str, args: Iterable[tuple[str, str]]) -> str:
+    """Return the result of a check as a coded message of one line, without the secrets that this process knows."""
+    return coded(code, **{name: _summarize(value) for name, value in args})
 
 
 def _summarize(text: str) -> str:

@@ -27,6 +27,19 @@ POLL_INTERVAL_S = 5.0
 PeerQuery = Callable[[Sequence[str]], Awaitable[Mapping[str, SecretsResult]]]
 
 
+def learn_secrets(config: ClusterConfig, node: str, config_dir: Path) -> None:
+    """Make the secrets of a configuration known to this process, so that it masks them in the output of programs."""
+    KNOWN_SECRETS.add(*find_secrets(word for group in config.groups for word in group.arguments))
+    _learn_values(config.list_secret_files(node), config_dir)
+
+
+def _learn_values(paths: Iterable[str], config_dir: Path) -> None:
+    """Read secret files for masking, including those with a wrong mode."""
+    for path in paths:
+        with contextlib.suppress(OSError):
+            read_secret(config_dir / path, allow_readable=True)
+
+
 class SecretMonitor:
     """The secrets that this node needs.
 
@@ -49,8 +62,7 @@ class SecretMonitor:
         self._compared = {path for group in config.groups for path in group.secret_files} & set(self._needed)
         for node, paths in self.differing.items():
             self.differing[node] = [path for path in paths if path in self._compared]
-        KNOWN_SECRETS.add(*find_secrets(word for group in config.groups for word in group.arguments))
-        self._learn_values()
+        learn_secrets(config, self._node, self._config_dir)
 
     def answer(self, params: SecretsParams) -> SecretsResult:
         """Serve the API method "secrets"."""
@@ -62,7 +74,7 @@ class SecretMonitor:
     async def watch(self, query_peers: PeerQuery, log: LogCallback) -> None:
         """Poll the files and the peers until canceled. Return at once if this node needs no secrets."""
         while self._needed:
-            self._learn_values()  # a file may have been edited
+            _learn_values(self._needed, self._config_dir)  # a file may have been edited
             missing = [path for path in self._needed if is_shared_secret(path) and self._is_missing(path)]
             replies = await query_peers(missing) if missing or self._compared else {}
             for node, reply in replies.items():
@@ -75,12 +87,6 @@ class SecretMonitor:
             for node, theirs in self._peer_digests.items():
                 self.differing[node] = sorted(path for path in own if theirs.get(path, own[path]) != own[path])
             await sleep_until_tick(POLL_INTERVAL_S)
-
-    def _learn_values(self) -> None:
-        """Make the secrets known for masking, including those in files with a wrong mode."""
-        for path in self._needed:
-            with contextlib.suppress(OSError):
-                read_secret(self._config_dir / path, allow_readable=True)
 
     def _is_missing(self, path: str) -> bool:
         return not os.path.lexists(self._config_dir / path)

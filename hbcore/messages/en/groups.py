@@ -133,10 +133,19 @@ MESSAGES: dict[str, str] = {
     "help-health-check-rise": "consecutive successes before it passes again (default: 2)",
     "help-health-check-user": "run the command of --run as this user",
     "help-health-check-remove": "remove the check",
+    "help-health-check-force": "do not try a new health check first; if it fails, its service is restarted or moved",
     "help-health-check-name": "name of the check (default: GROUP-KIND); needed for several checks of one kind, or to "
     "use another group's check",
     "help-health-check-leader": "the check passes only on the leader of a service such as Patroni; needs --all-fail "
     "stop",
+    "check-trial": "Run check {check} once on {nodes}, and change nothing if it fails",
+    "check-trying": "Trying check {check}",
+    "check-not-tried": "check {check} cannot be tried first, because its service or address is not running yet, is "
+    "restarted or is in maintenance",
+    "check-trial-failed": "Check {check} fails on {node}: {output}. Nothing was changed. Correct the check, or use "
+    "hbctl with --force, which may restart or move the service.",
+    "check-trial-impossible": "Check {check} could not be tried on {node}, so nothing was changed. Repeat the command, "
+    "or use hbctl with --force to skip the trial. The cause: {reason}",
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",

@@ -115,6 +115,7 @@ def test_constraint_resource_and_check_take_effect_on_a_running_group(c: Cluster
     change("resource", "add", SECOND, "marker", "--on-fail", "ignore", "--yes")
     assert (c.directory("node1", "log") / "marker").exists()
     change("resource", "check", "marker", "--run", "touch /var/log/checked")
+    (c.directory("node1", "log") / "checked").unlink()  # the command has tried the check
     until((c.directory("node1", "log") / "checked").exists, 30)
 
     change("resource", "disable", "marker", "--yes")

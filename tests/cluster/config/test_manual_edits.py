@@ -104,7 +104,7 @@ def test_edit_that_takes_an_address_away_from_its_check_is_not_committed() -> No
     with start_pair() as c:
         edit(c, "node1", "old", f"node2 {SECOND}/24 {THIRD}/24 db::web\n")
         run(c, "node1", "config apply")
-        run(c, "node1", f"group edit {SECOND} --policy 3:on_fail=ignore --resource-check 3 tcp={THIRD}:22")
+        run(c, "node1", f"group edit {SECOND} --policy 3:on_fail=ignore --resource-check 3 tcp={THIRD}:22 --force")
         for node in NODES:
             edit(c, node, "old", f"node2 {SECOND}/24 db::web\n")
         for node in NODES:

@@ -6,6 +6,7 @@ import json
 import os
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -17,6 +18,7 @@ from tests.support.cluster.queries import (
     assert_nothing_lost,
     assert_one_owner,
     event_codes,
+    group_status,
     last_event_id,
     until,
     wait_event,
@@ -61,6 +63,49 @@ groups:
         assert set(checks) == {("httpd", HOST["node1"]), *(("name", host) for host in HOST.values())}
         assert all(checks["name", host]["output"].endswith(host) for host in HOST.values())
         assert status["groups"][0]["health"] == dict.fromkeys(HOST.values(), "passing")
+
+
+@pytest.mark.slow
+def test_commands_try_a_new_check_once_on_the_node_of_its_service() -> None:
+    probe = "#!/bin/sh\necho $HA_CURHOST >>/var/log/tried; echo no such table, password=hunter2; exit 7\n"
+    with Cluster() as c:
+        for node in HOST:
+            write_file(c.directory(node, "config") / "hbcore.yaml", HEADER)
+            write_file(c.directory(node, "config") / "probe", probe, 0o755)
+        c.start()
+        c.wait_served(by="node1")
+        wait_events_shared(c)
+        until(lambda: all(group_status(c, node)["state"] == "started" for node in HOST))
+        pids = web_pids(c)
+
+        def change(node: str, line: str) -> Any:
+            return json.loads(c.hbctl(node, *line.split(), "--yes", "--json").out)
+
+        def list_runs(node: str) -> list[str]:
+            return c.run(node, "cat", "/var/log/tried").out.split()
+
+        add = "resource check httpd --run /etc/ha.d/probe"
+        assert [step["code"] for step in change("node1", f"{add} --dry-run")["steps"]] == ["check-trial"]
+        assert not list_runs("node1"), "a preview executes nothing"
+        commands = [
+            ("node1", add),
+            ("node2", add),
+            ("node2", f"--socket /run/hbcore/hbcore.sock group check {VIP} --run /etc/ha.d/probe"),
+            ("node1", f"group edit {VIP} --resource-check httpd run=/etc/ha.d/probe"),
+        ]
+        for node, line in commands:
+            error = change(node, line)["error"]
+            assert error["code"] == "check-trial-failed", error
+            assert "no such table" in error["text"] and "hunter2" not in error["text"]
+        assert (list_runs("node1"), list_runs("node2")) == ([HOST["node1"]] * len(commands), [])
+        assert all((c.directory(node, "config") / "hbcore.yaml").read_text() == HEADER for node in HOST)
+
+        assert change("node2", "resource check httpd --http / --timeout 20s")["changed"]
+        assert change("node2", "resource check httpd --tcp 81")["error"]["code"] == "check-trial-failed"
+        assert change("node2", "resource check httpd --tcp 81 --fall 1000 --force")["changed"]
+        undo_id = change("node2", "resource check httpd --remove")["undo_id"]
+        assert change("node2", f"undo {undo_id}")["changed"], "undo restores the failing check"
+        assert web_pids(c) == pids
 
 
 @pytest.mark.slow
