@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -349,7 +350,8 @@ def test_reordered_instances_of_an_agent_keep_their_own_policies(place: Path) ->
 
 
 def test_disk_is_removed_only_while_its_service_is_disabled(place: Path) -> None:
-    change(place, "group add 192.168.100.110 Filesystem::nas:/a::/a::nfs ocf:heartbeat:rsyncd --name share")
+    shutil.copy(place / "resource.d/named", place / "resource.d/rsyncd")
+    change(place, "group add 192.168.100.110 Filesystem::nas:/a::/a::nfs rsyncd --name share")
     change(place, "resource disable Filesystem")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "service-storage-needed"
     change(place, "resource disable rsyncd")
