@@ -24,6 +24,8 @@ from tests.support.paths import ROOT
 
 WORKERS = 2
 TUTORIAL = ROOT / "tests/data/tutorial"
+# These configurations name /var/log/ha-log, where hbcored logs its refusal. Only root could write to the host's file.
+HIDE_HOST_LOGS = ["unshare", "--mount", "sh", "-ec", 'mount -t tmpfs logs /var/log; exec "$@"', "sh"]
 
 
 class RunResult(Struct, frozen=True):
@@ -40,8 +42,9 @@ def run_hbcored(directory: Path, config: Path) -> RunResult:
     state, runtime = directory / "state", directory / "run"
     argv = ["-m", "tests.support.processes.seccomp_exec", "hbcore.cli.hbcored"]
     argv += ["--config", str(config), "--state", str(state), "--runtime", str(runtime), "--node", "node1"]
+    prefix = HIDE_HOST_LOGS if os.geteuid() == 0 else []
     result = subprocess.run(
-        [sys.executable, *argv],
+        [*prefix, sys.executable, *argv],
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         stdin=subprocess.DEVNULL,
