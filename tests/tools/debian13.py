@@ -1,7 +1,7 @@
 """Run the Pacemaker tests against Debian 13's Pacemaker: `make debian13`.
 
-A Debian 13 tree is bootstrapped once in build/debian13 and becomes the root of a private mount namespace. The summary
-goes to build/measurements/debian13.txt. The tests run on the last commit. Arguments for pytest replace `TESTS`.
+A Debian 13 tree is bootstrapped once in build/debian13, and gets a copy of the tracked files for each run. The summary
+goes to build/measurements/debian13.txt. Arguments for pytest replace `TESTS`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import sys
 
 from tests.support.paths import ROOT
 
-CHROOT = ROOT / "build/debian13"
+CLEAN_DEBIAN = ROOT / "scripts/clean-debian"
+TREE = ROOT / "build/debian13"
 RESULT_FILE = ROOT / "build/measurements/debian13.txt"
-MIRROR = "deb http://deb.debian.org/debian trixie main"
 PACKAGES = (
     "apache2",
     "ca-certificates",
@@ -42,24 +42,6 @@ TESTS = (
     "tests/cluster/pacemaker/test_backend.py",
     "tests/cluster/pacemaker/test_groups.py",
 )
-ENTER_SCRIPT = """
-mount --make-rprivate /
-mount --bind "$0" "$0"
-cd "$0"
-mkdir -p old etc/ssl/certs
-for file in resolv.conf hosts pip.conf ssl/certs/ca-certificates.crt; do
-    [ ! -e "/etc/$file" ] || cp -L "/etc/$file" "etc/$file"
-done
-mount -t proc proc proc
-mount --rbind /sys sys
-mount --rbind /dev dev
-mount -t tmpfs tmp tmp
-mount -t tmpfs run run
-pivot_root . old
-cd /hbtui
-umount -l /old
-exec "$@"
-"""
 TEST_SCRIPT = """
 HBTUI_PYTHON=/usr/bin/python3 scripts/setup venv
 .venv/bin/pip install -q -r requirements-dev.lock
@@ -68,25 +50,11 @@ exec .venv/bin/python -m pytest -v "$@"
 """
 
 
-def bootstrap() -> None:
-    """Create the tree under another name first, so that an interrupted run is not taken for a complete one."""
-    staging = CHROOT.with_suffix(".new")
-    subprocess.run(["rm", "-rf", "--one-file-system", str(staging)], check=True)
-    CHROOT.parent.mkdir(exist_ok=True)
-    packages = f"--include={','.join(PACKAGES)}"
-    subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(staging), MIRROR], check=True)
-    staging.rename(CHROOT)
-
-
 def main() -> int:
-    if not CHROOT.exists():
-        bootstrap()
-    checkout = CHROOT / "hbtui"  # updated in place, which keeps its .venv
-    checkout.mkdir(exist_ok=True)
-    for words in (("init", "-q"), ("fetch", "-q", str(ROOT), "HEAD"), ("reset", "-q", "--hard", "FETCH_HEAD")):
-        subprocess.run(["git", *words], cwd=checkout, check=True)
-    enter = "unshare", "--mount", "sh", "-ec", ENTER_SCRIPT, str(CHROOT)
-    argv = [*enter, "sh", "-ec", TEST_SCRIPT, "sh", *(sys.argv[1:] or TESTS)]
+    if not TREE.exists():
+        subprocess.run([CLEAN_DEBIAN, "create", TREE, "trixie", *PACKAGES], check=True)
+    subprocess.run([CLEAN_DEBIAN, "copy", TREE], check=True)
+    argv = [str(CLEAN_DEBIAN), "run", str(TREE), "sh", "-ec", TEST_SCRIPT, "sh", *(sys.argv[1:] or TESTS)]
     lines = []
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as process:
         for line in process.stdout or ():
