@@ -678,6 +678,7 @@ class DaemonLoop:
                     received.append(message)
                 case (
                     events.HeartbeatReceived()
+                    | events.UnreadableHeartbeat()
                     | events.PingReplied()
                     | events.ElectionWon()
                     | events.LeaseExpired()

@@ -177,6 +177,7 @@ class Engine:
             unverified_replicas=stored.unverified_replicas,
         )
         self.state.overrides.configure(config.groups, config.overrides)
+        event_handlers.on_unreadable_heartbeat(self.state, snapshot.unreadable_ns, now_ns)
         self._restore_groups(stored, records, now_ns, resumed=resumed)
         outages = {report.group for report in snapshot.report.groups if report.in_outage}
         for group in self.state.groups.values():

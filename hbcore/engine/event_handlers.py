@@ -46,6 +46,7 @@ from hbcore.model.events import (
     SteadyStateBegan,
     SteadyStateEnded,
     Tick,
+    UnreadableHeartbeat,
     VersionDamaged,
     VersionDeferred,
     WallClockRead,
@@ -60,6 +61,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
     match event:
         case HeartbeatReceived():
             _on_heartbeat(state, event, now_ns)
+        case UnreadableHeartbeat(at_ns):
+            on_unreadable_heartbeat(state, at_ns, now_ns)
         case PingReplied(ping, sent_ns, at_ns):
             state.pulse.mark_drained(at_ns)
             if check := state.connectivity.get(ping):
@@ -194,6 +197,15 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
         check = state.connectivity.get(group.environment.ping_target)
         age_ms = ages_ms.get(group.wire_id, AGE_MAX_MS)
         peer.group_history(group.wire_id).record_heartbeat(peer_report, age_ms, event.at_ns, check, state.lease)
+
+
+def on_unreadable_heartbeat(state: EngineState, at_ns: int, now_ns: int) -> None:
+    """Keep waiting for the peers that have not been heard, and log why. `at_ns` is 0 if there was no such heartbeat."""
+    for peer in state.peers.values():
+        was_unreadable = peer.is_unreadable(now_ns)
+        peer.record_unreadable(at_ns)
+        if peer.is_unreadable(now_ns) and not was_unreadable:
+            state.log.append(LogEvent("peer-unreadable", (("node", peer.name),), "error", "node", peer.name))
 
 
 def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:

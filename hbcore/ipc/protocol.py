@@ -36,15 +36,17 @@ from hbcore.model.events import (
     ReceiveQueueDrained,
     SteadyStateBegan,
     SteadyStateEnded,
+    UnreadableHeartbeat,
     WatchdogStatus,
 )
+from hbcore.model.heartbeat import VERSION as WIRE_VERSION
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import Keyring
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowsByAddress
 from hbcore.model.timing import NO_TIMERS, TakeoverTimers
 
-VERSION = 2  # increase it if a running pulse could not hand over to this code, or start its daemon
+VERSION = WIRE_VERSION  # a reload must also keep the heartbeats readable, so one number covers both
 MAX_PACKET_BYTES = 1 << 20  # enough to configure 2,000 resources; must fit into half of the socket buffer
 REPORT_CACHE_SIZE = 64  # the latest report of each node, with room to spare
 SOCKET_BUFFER_BYTES = 4 << 20  # holds more than pulse sends while the daemon hangs for 5 s
@@ -266,6 +268,7 @@ class LinkStatistics(Struct, frozen=True, tag="link-statistics"):
 FromPulse = (
     PulseHello
     | HeartbeatReceived
+    | UnreadableHeartbeat
     | PingReplied
     | LeaseExpired
     | ProcessStalled

@@ -158,7 +158,7 @@ class LinkSet:
         The peers' addresses are known once the link has worked. A sender that has this cluster's key always counts.
         """
         is_other_host = datagram.link in self._heard_links and not self._flood_detector.has_address(datagram.source)
-        if is_other_host and code != "link-foreign-cluster":
+        if is_other_host and code not in ("link-foreign-cluster", "link-other-version"):
             return
         details = {"source": datagram.source, "key": str(int.from_bytes(key_id, "big"))}
         self._rejections[datagram.link] = (datagram.at_ns, code, details)
@@ -183,7 +183,12 @@ def decode_datagram(data: bytes, keys: Keyring, cluster: bytes, node_count: int)
     return decode(data, keys, cluster, node_count)
 
 
-_SERIAL_REJECT_CODES = {RejectReason.BAD_SIGNATURE: "link-wrong-key", RejectReason.UNKNOWN_KEY: "link-unknown-key"}
+_SERIAL_REJECT_CODES = {
+    RejectReason.BAD_SIGNATURE: "link-wrong-key",
+    RejectReason.UNKNOWN_KEY: "link-unknown-key",
+    RejectReason.VERSION: "link-other-version",
+    RejectReason.MALFORMED: "link-other-version",
+}
 
 
 def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
@@ -202,7 +207,7 @@ def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
             return "link-foreign-cluster"
         case RejectReason.LEGACY_HEARTBEAT:
             return "link-old-heartbeat"
-        case RejectReason.VERSION:
+        case RejectReason.VERSION | RejectReason.MALFORMED:
             return "link-other-version"
         case _:
             return "link-foreign-packets"

@@ -112,6 +112,15 @@ class HeartbeatReceived(Struct, frozen=True, tag="heartbeat-received"):
     rtt_ns: int = 0
 
 
+class UnreadableHeartbeat(Struct, frozen=True, tag="unreadable-heartbeat"):
+    """A heartbeat with this cluster's ID and a valid signature arrived, but in the format of an incompatible version.
+
+    Its sender is unknown, and it may be a replay.
+    """
+
+    at_ns: int
+
+
 class PingReplied(Struct, frozen=True, tag="ping-replied"):
     """A ping node replied at `at_ns` to the request sent at `sent_ns`."""
 
@@ -388,6 +397,7 @@ ObservedEvent = (
     WallClockRead
     | InterfacesRead
     | HeartbeatReceived
+    | UnreadableHeartbeat
     | PingReplied
     | ProbeFinished
     | AddressObserved

@@ -18,7 +18,9 @@ from msgspec import Struct
 from hbcore.model.config import DEFAULT_FENCE_DELAY_NS, MS, ConfigVersion
 from hbcore.model.override import Override
 
-VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
+# The wire version. Builds with the same one can share a cluster, and reload into each other. It covers the datagrams,
+# the serial frames, the digests and the messages between processes (docs/decisions/0019).
+VERSION = 3
 MAX_NODES = 32
 MAX_LINKS = 2 * MAX_NODES  # unicast needs one link for each node and network
 MAX_GROUPS = 64

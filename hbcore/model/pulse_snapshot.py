@@ -37,6 +37,7 @@ class PulseSnapshot(Struct, frozen=True):
         peers: The peers that have been heard, by node index.
         ping_answered_ns: By ping target, the send time of the latest request that it answered.
         stall_ended_ns: The end of pulse's latest stall, before which a peer's silence proves nothing.
+        unreadable_ns: The time of the latest `UnreadableHeartbeat`.
     """
 
     report: NodeReport = NodeReport()
@@ -45,6 +46,7 @@ class PulseSnapshot(Struct, frozen=True):
     peers: dict[int, PeerSnapshot] = field(default_factory=dict)
     ping_answered_ns: dict[str, int] = field(default_factory=dict)
     stall_ended_ns: int = 0
+    unreadable_ns: int = 0
 
     @property
     def votes(self) -> dict[int, int]:

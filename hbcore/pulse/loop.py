@@ -450,6 +450,8 @@ class PulseLoop:
                 if isinstance(message, RejectReason):
                     self._coalesce_ns = REJECT_COALESCE_NS
                     self._counters.increment(message.value)
+                    if message.is_unreadable and (forward := self._core.receive_unreadable(received.at_ns)):
+                        self._forward(forward)
                     continue
                 if isinstance(message, FlowPage):
                     self._counters.increment(self._flow_relay.receive_page(message, self._daemon.pipe).value)

@@ -58,6 +58,7 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("split-brain",        "group",   "data",          "split-brain"),
     Cause("drbd-split-brain",   "group",   "data",          command="drbd recover {group}"),
     Cause("disk-in-use",        "group",   "data"),
+    Cause("incompatible",       "cluster", "no-failover"),
     Cause("no-quorum",          "contact", "no-quorum",     "restore-nodes"),
     Cause("node-lost",          "contact", "redundancy",    "check-node", view="events"),
     Cause("no-coordinator",     "cluster", "no-failover",   "wait"),
@@ -211,6 +212,7 @@ ALARMS: dict[str, AlarmKind] = {
     # Nodes
     "alarm-unmanaged":              AlarmKind("unmanaged-node", "critical", "host", SOON),
     "pcmk-not-responding":          AlarmKind("unmanaged-node", "critical", "", SOON),
+    "alarm-incompatible-version":   AlarmKind("incompatible", "critical", "contact", SOON),
     "alarm-duplicate-node-name":    _DUPLICATE_NAME,
     "alarm-duplicate-node-ignored": _DUPLICATE_NAME,
     "alarm-join-refused":           _DUPLICATE_NAME,

@@ -128,6 +128,10 @@ def _add_cluster_alarms(state: EngineState, inputs: StatusInputs, now_ns: int, a
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
         alarm("alarm-no-majority", state.node_name, node=state.node_name, votes=votes, expected=expected)
+    sources = sorted({args["source"] for code, args in inputs.rejected.values() if code == "link-other-version"})
+    # If every peer is heard, those heartbeats can only be replays.
+    if sources and any(peer.is_report_expired(now_ns) or peer.left for peer in state.peers.values()):
+        alarm("alarm-incompatible-version", state.node_name, node=state.node_name, source=abbreviate_names(sources))
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, node=forced_node)
     add_version_alarms(state, inputs.config, now_ns, alarm)

@@ -2,6 +2,9 @@
 
 `PeerState` lists the possible states of contact with a peer. It is declared lost only after a full deadtime of silence
 during which this node was running, and never before initdead has passed since boot. Local stalls only extend the wait.
+
+A peer that has not been heard may be the sender of heartbeats that this version cannot read. Its initdead then counts
+from the last of them (safety.md 3).
 """
 
 from __future__ import annotations
@@ -157,6 +160,7 @@ class PeerView(Struct):
     unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
     created_ns: int = 0  # when this daemon created the view
+    unreadable_ns: int = 0  # arrival of the latest unreadable heartbeat before the peer was first heard
     _lost_at_ns: int = 0  # cached result of lost_at_ns(); 0 if it must be recomputed
 
     def resume(self, snapshot: PeerSnapshot, stall_ended_ns: int) -> None:
@@ -219,6 +223,24 @@ class PeerView(Struct):
         self.left = self.report.mode is NodeMode.BYE
         self.left_ns = event.at_ns if self.left else 0
         return restarted
+
+    def record_unreadable(self, at_ns: int) -> None:
+        """Record a heartbeat of an incompatible version. It may come from this peer, unless that has been heard."""
+        if self.heard_ns:
+            return
+        self.unreadable_ns = at_ns
+        self._lost_at_ns = 0
+        if self.confirmation is not None and self.confirmation.serial < at_ns:
+            self.confirmation = None
+
+    @property
+    def may_be_incompatible(self) -> bool:
+        """True if the peer has never been heard, but heartbeats of an incompatible version have."""
+        return self.unreadable_ns > 0 and not self.heard_ns
+
+    def is_unreadable(self, now_ns: int) -> bool:
+        """True while this node keeps waiting for the peer because of such heartbeats."""
+        return self.may_be_incompatible and self.state(now_ns) is PeerState.NEVER_SEEN
 
     def assume_heartbeat(self, link: str, at_ns: int) -> None:
         """Assume that a heartbeat from the peer arrived on `link` at `at_ns`.
@@ -309,7 +331,8 @@ class PeerView(Struct):
             if self.heard_ns:
                 self._lost_at_ns = max(self.heard_ns, self.stall_end_ns) + deadtime_ns
             else:
-                self._lost_at_ns = max(self.pulse_started_ns + self.timing.initdead_ns, self.stall_end_ns + deadtime_ns)
+                awaited_ns = max(self.pulse_started_ns, self.unreadable_ns)
+                self._lost_at_ns = max(awaited_ns + self.timing.initdead_ns, self.stall_end_ns + deadtime_ns)
         return self._lost_at_ns
 
     @property

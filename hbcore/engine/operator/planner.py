@@ -981,6 +981,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if command.device:
         return _plan_power_off(state, command, now_ns)
     peer_state = state.peers[command.node].state(now_ns)
+    if state.peers[command.node].is_unreadable(now_ns):
+        raise CommandRefusedError("node-unreadable", node=command.node)
     if peer_state is PeerState.NEVER_SEEN:
         raise CommandRefusedError("fence-node-awaited", node=command.node)
     if peer_state is PeerState.ONE_WAY and state.peers[command.node].is_report_expired(now_ns):

@@ -6,7 +6,8 @@ stop the group, or DRBD waits for it. An attempt is canceled when its cause ends
 incarnation (run of hbcored) that was known when fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
-two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
+two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node,
+unless heartbeats of an incompatible version have arrived: if they have ended, their sender is probably being upgraded.
 
 In a pair with `arp_replies: untrusted`, an unreachable peer is also fenced for non-exclusive groups, which then count
 like exclusive ones in a fence race.
@@ -123,11 +124,12 @@ def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
 def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
     """Return the request to fence the peer, and record and announce the attempt.
 
-    `cause` is None if an operator requested it. In two-node mode, an automatic attempt on a peer that was never heard
-    only queries its power state.
+    `cause` is None if an operator requested it. An automatic attempt on a peer that was never heard only queries its
+    power state, in two-node mode or if the peer may run an incompatible version.
     """
     attempt = peer.fence_attempt
-    status_only = cause is not None and not peer.heard_ns and not state.uses_majority
+    is_spared = peer.may_be_incompatible if state.uses_majority else not peer.heard_ns
+    status_only = cause is not None and is_spared
     attempt.requested, attempt.started_ns, attempt.due_since_ns, attempt.status_only = False, now_ns, 0, status_only
     attempt.cancellable, attempt.cancelled = cause is not None and not status_only, False
     if not status_only:
@@ -193,7 +195,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
     attempt = peer.fence_attempt
     if not attempt.confirmed_off_ns:
         return
-    if peer.heard_ns > attempt.confirmed_off_ns + IN_FLIGHT_GRACE_NS:
+    if max(peer.heard_ns, peer.unreadable_ns) > attempt.confirmed_off_ns + IN_FLIGHT_GRACE_NS:
         attempt.confirmed_off_ns = 0
         if peer.incarnation <= attempt.incarnation:  # the device acted on another machine
             attempt.retry_ns = now_ns + FENCE_RETRY_NS

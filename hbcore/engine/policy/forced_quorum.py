@@ -40,6 +40,8 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
     for name, peer in state.peers.items():
         if peer.state(now_ns) is PeerState.ONE_WAY:
             return "force-node-running", {"node": name}
+        if peer.is_unreadable(now_ns):
+            return "node-unreadable", {"node": name}
         if peer.state(now_ns) is PeerState.NEVER_SEEN:
             return "force-initdead", {"node": name}
     for group in state.groups.values():

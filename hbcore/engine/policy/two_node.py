@@ -201,7 +201,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
             and not inputs.peer_holds
             and not inputs.peer_claims
         )
-    if inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns):
+    is_unheard = inputs.peer in (PeerState.LOST, PeerState.ONE_WAY, PeerState.NEVER_SEEN)
+    if is_unheard or state.peer.is_departure_stale(now_ns):
         if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
             return inputs.vip is not VipStatus.PEER
         is_peer_off = inputs.fenced or inputs.peer is PeerState.LEFT
@@ -423,7 +424,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
             return "vip-foreign"
         case TableAction.WAIT:
             if inputs.peer is PeerState.NEVER_SEEN:
-                return "initdead"
+                return "unreadable" if state.peer.may_be_incompatible else "initdead"
             if inputs.peer is PeerState.ONE_WAY:
                 return "one-way"
             return (

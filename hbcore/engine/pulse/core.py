@@ -25,7 +25,14 @@ from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.pulse.steady_state import SteadyStateFilter
 from hbcore.model.config import SECOND, Timing
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
-from hbcore.model.events import ElectionWon, GroupsAbandoned, HeartbeatReceived, PingReplied, ReceiveQueueDrained
+from hbcore.model.events import (
+    ElectionWon,
+    GroupsAbandoned,
+    HeartbeatReceived,
+    PingReplied,
+    ReceiveQueueDrained,
+    UnreadableHeartbeat,
+)
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowPage
@@ -64,6 +71,7 @@ class PulseState(Struct, frozen=True):
     at_risk: tuple[str, ...] | None
     reported_ns: int = 0
     stall_ended_ns: int = 0
+    unreadable_ns: int = 0
 
 
 class PulseCore:
@@ -123,6 +131,7 @@ class PulseCore:
         self._last_sent_ns = 0  # when the latest heartbeat was sent
         self._next_heartbeat_ns = now_ns
         self._last_received_ns = now_ns  # arrival of the latest valid heartbeat or ping reply
+        self._unreadable_ns = 0  # the time of the latest `UnreadableHeartbeat`
         self._steady_state = SteadyStateFilter(timing, enabled=filter_steady_state)
         self._advertised = AdvertisedTimers(self.lease_timing.takeover_timers)
 
@@ -154,6 +163,7 @@ class PulseCore:
             daemon.at_risk,
             daemon.reported_ns,
             self._stall_detector.stall_ended_ns,
+            self._unreadable_ns,
         )
 
     def _group_owners(self) -> dict[int, int]:
@@ -192,6 +202,7 @@ class PulseCore:
             state.report, state.ping_targets, state.at_risk, last_alive_ns=now_ns, reported_ns=state.reported_ns
         )
         self._stall_detector.stall_ended_ns = state.stall_ended_ns
+        self._unreadable_ns = state.unreadable_ns
         self._send_times = OrderedDict(state.send_times)
         # A claim made from now on must be newer than every heartbeat that the predecessor sent.
         self._last_sent_ns = max(state.send_times.values(), default=0)
@@ -256,6 +267,16 @@ class PulseCore:
         event = HeartbeatReceived(link, at_ns, heartbeat, echo_ns, kind is HeartbeatClass.REPEAT, rtt_ns)
         return kind, ForwardEvent(event, routine and len(self.peers) >= LARGE_CLUSTER_PEERS, steady_state_end)
 
+    def receive_unreadable(self, at_ns: int) -> ForwardEvent | None:
+        """Record an authentic heartbeat that cannot be decoded, and return the event for the daemon.
+
+        Anyone can replay such a heartbeat, so there are at most two events per heartbeat interval.
+        """
+        if at_ns - self._unreadable_ns < self._timing.keepalive_ns // 2:
+            return None
+        self._unreadable_ns = at_ns
+        return ForwardEvent(UnreadableHeartbeat(at_ns))
+
     def _receive_own_name(self, at_ns: int, heartbeat: Heartbeat) -> tuple[HeartbeatClass, ForwardEvent | None]:
         """Handle a heartbeat with this node's name: a looped-back copy, a replay, or one from another machine."""
         if self._is_own_heartbeat(heartbeat):
@@ -311,6 +332,7 @@ class PulseCore:
             peers={node: snapshot for node, peer in self.peers.items() if (snapshot := peer.take_snapshot())},
             ping_answered_ns=dict(self.pings.last_answered_ns),
             stall_ended_ns=self._stall_detector.stall_ended_ns,
+            unreadable_ns=self._unreadable_ns,
         )
 
     @property

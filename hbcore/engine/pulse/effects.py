@@ -20,6 +20,7 @@ from hbcore.model.events import (
     ReceiveQueueDrained,
     SteadyStateBegan,
     SteadyStateEnded,
+    UnreadableHeartbeat,
 )
 from hbcore.model.heartbeat import Heartbeat
 
@@ -47,6 +48,7 @@ class ForwardEvent(Struct, frozen=True):
 
     event: (
         HeartbeatReceived
+        | UnreadableHeartbeat
         | PingReplied
         | LeaseExpired
         | ProcessStalled

@@ -9,7 +9,7 @@ The layout is big-endian, with sizes in bytes:
     magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
 
 The digest covers all other fields. It has 4, 16, 20 or 32 bytes, depending on the key's method. `udp_payload` defines
-the payload.
+the payload. The envelope is the same in every wire version, so that a node can authenticate what it cannot read.
 
 The largest heartbeat without overrides (64 groups, 8 service interfaces, every number at its limit, sha256) has 1418
 bytes and always fits, so only overrides are ever deferred. In the tutorial's cluster (one group, one service interface,
@@ -38,12 +38,17 @@ class RejectReason(StrEnum):
     TRUNCATED = "truncated"  # shorter than the length in its header
     OVERSIZED = "oversized"  # longer than the length in its header, or than any heartbeat
     BAD_MAGIC = "bad-magic"
-    VERSION = "version"  # unsupported wire version
+    VERSION = "version"  # valid signature, but another wire version
     UNKNOWN_KEY = "unknown-key"
     BAD_SIGNATURE = "bad-signature"
     FOREIGN_CLUSTER = "foreign-cluster"  # valid signature, but another cluster's ID
     MALFORMED = "malformed"  # valid signature, but undecodable or out of bounds
     UNKNOWN_NODE = "unknown-node"  # valid signature, but the sender is not a configured node
+
+    @property
+    def is_unreadable(self) -> bool:
+        """True if a node of this cluster has signed the input, but in a format that this version cannot decode."""
+        return self in (RejectReason.VERSION, RejectReason.MALFORMED)
 
 
 MAGIC = b"\x89hbc"  # not text, so it cannot be confused with a message of heartbeat 2 or 3
@@ -91,7 +96,7 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> He
         cluster: This cluster's 8-byte ID.
         node_count: The number of configured nodes. The sender's node number must be lower.
     """
-    payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
+    payload = verify_datagram(data, keyring, cluster, MAGIC)
     if isinstance(payload, RejectReason):
         return payload
     try:
@@ -101,8 +106,8 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> He
     return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
 
 
-def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | RejectReason:
-    """Verify a datagram's magic, version, signature and cluster. Return its payload, or why it is rejected."""
+def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes) -> bytes | RejectReason:
+    """Verify a datagram's magic, signature, cluster and version. Return its payload, or why it is rejected."""
     if data.startswith(_LEGACY_PREFIXES):
         return RejectReason.LEGACY_HEARTBEAT
     if len(data) > MAX_BYTES:
@@ -112,8 +117,6 @@ def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes,
     if len(data) < _HEADER.size:
         return RejectReason.TRUNCATED
     _, sender_version, key_id, length, sender_cluster = _HEADER.unpack_from(data)
-    if sender_version != version:
-        return RejectReason.VERSION
     key = keyring.find(key_id)
     if key is None:
         return RejectReason.UNKNOWN_KEY
@@ -125,7 +128,9 @@ def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes,
     payload = data[start:]
     if not hmac.compare_digest(digest, compute_digest(key, header + payload)):
         return RejectReason.BAD_SIGNATURE
-    return payload if sender_cluster == cluster else RejectReason.FOREIGN_CLUSTER
+    if sender_cluster != cluster:
+        return RejectReason.FOREIGN_CLUSTER
+    return payload if sender_version == VERSION else RejectReason.VERSION
 
 
 def peek_cluster_id(data: bytes) -> bytes:

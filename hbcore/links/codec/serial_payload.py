@@ -44,6 +44,7 @@ from hbcore.model.heartbeat import (
     MAX_ALARM_FLAGS,
     MAX_GROUPS,
     MAX_MACS,
+    VERSION,
     Echo,
     Heartbeat,
     HeartbeatHeader,
@@ -52,7 +53,7 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
-VERSION = 1
+_VERSION_BITS = VERSION % 16  # the frame has four bits for it
 MAX_FRAME_BYTES = 1600  # 64 groups, 8 service interfaces, every number at its limit, and room for an override
 _SIGNATURE_PREFIX = b"\x89hbs"  # differs from `envelope.MAGIC`, so a signature is valid in only one format
 _SIGNATURE_BYTES = 8
@@ -75,7 +76,7 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
     report = heartbeat.report
     assert header.node < 32 and key.id < 16, "heartbeat field out of range"
     echo = header.echoes[0] if header.echoes else _NO_ECHO
-    head = bytes([VERSION << 4 | key.id])
+    head = bytes([_VERSION_BITS << 4 | key.id])
     release = sanitize_text(report.release, MAX_RELEASE_CHARS).encode()
     numbers = (
         header.incarnation,
@@ -128,8 +129,23 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> He
     """
     if len(data) > MAX_FRAME_BYTES:
         return RejectReason.OVERSIZED
-    if not data or data[0] >> 4 != VERSION:
-        return RejectReason.BAD_MAGIC  # most likely line noise
+    if not data:
+        return RejectReason.BAD_MAGIC
+    body = _verify_frame(data, keyring, cluster)
+    if data[0] >> 4 != _VERSION_BITS:
+        is_noise = isinstance(body, RejectReason)
+        return RejectReason.BAD_MAGIC if is_noise else RejectReason.VERSION
+    if isinstance(body, RejectReason):
+        return body
+    try:
+        heartbeat = _read_heartbeat(_FrameReader(body), cluster)
+    except (ValueError, IndexError, struct.error):
+        return RejectReason.MALFORMED
+    return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
+
+
+def _verify_frame(data: bytes, keyring: Keyring, cluster: bytes) -> bytes | RejectReason:
+    """Verify the signature of a frame of any wire version. Return its body, or why it is rejected."""
     key = keyring.find(data[0] & 15)
     if key is None:
         return RejectReason.UNKNOWN_KEY
@@ -139,11 +155,7 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> He
     body = data[start:]
     if not hmac.compare_digest(data[1:start], _sign(key, cluster, data[:1] + body)):
         return RejectReason.BAD_SIGNATURE
-    try:
-        heartbeat = _read_heartbeat(_FrameReader(body), cluster)
-    except (ValueError, IndexError, struct.error):
-        return RejectReason.MALFORMED
-    return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
+    return body
 
 
 def _get_signature_length(key: AuthKey) -> int:

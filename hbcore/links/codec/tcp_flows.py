@@ -20,12 +20,11 @@ from msgspec import Meta
 
 from hbcore.links.codec.envelope import RejectReason, compute_datagram_size, sign_payload, verify_datagram
 from hbcore.links.codec.fields import U64, Uint63
-from hbcore.model.heartbeat import MAX_BYTES, IncarnationKey
+from hbcore.model.heartbeat import MAX_BYTES, VERSION, IncarnationKey
 from hbcore.model.keys import AuthKey, Keyring
 from hbcore.model.tcp_flows import MAX_PAGES, Flow, FlowPage, FlowsByAddress, is_remote_unicast
 
 MAGIC = b"\x89hbf"
-VERSION = 1
 _RECORD = {4: struct.Struct(">H4sH"), 16: struct.Struct(">H16sH")}  # by address length
 _PageIndex = Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
 _Bytes = Annotated[bytes, Meta(max_length=MAX_BYTES)]
@@ -94,7 +93,7 @@ def _paginate(flows: FlowsByAddress, page_bytes: int) -> Iterator[tuple[tuple[by
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> FlowPage | RejectReason:
     """Return the page in a datagram, or the reason for rejecting it. The arguments are as for `envelope.decode`."""
-    payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
+    payload = verify_datagram(data, keyring, cluster, MAGIC)
     if isinstance(payload, RejectReason):
         return payload
     try:

@@ -1,8 +1,9 @@
-"""The payload of a UDP heartbeat, wire version 2: the sender's state report and one echo (acknowledgment) per peer.
+"""The payload of a UDP heartbeat: the sender's state report and one echo (acknowledgment) per peer.
 
 The payload is one msgpack array (`_HeartbeatPayload`). Fields that are short or change with every heartbeat come first.
 The report is nested as bytes, which change only when the sender's state does. Decoded reports are cached, so equal
-bytes yield the same object and the receiver can detect an unchanged report cheaply.
+bytes yield the same object and the receiver can detect an unchanged report cheaply. A field with a default may be
+appended to the report within a wire version, because the decoder ignores elements that it does not know.
 
 An echo takes 15 bytes and a service interface 10. A group takes 16 bytes in the report, and 2 outside it for the age of
 the last reply from its ping target.
@@ -72,7 +73,7 @@ class _HeartbeatPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=T
     report: Annotated[bytes, Meta(max_length=MAX_BYTES)]
 
 
-class _ReportPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
+class _ReportPayload(msgspec.Struct, array_like=True, frozen=True, gc=False):
     mode: NodeMode
     config_digest: Uint32
     overrides_digest: Uint32

@@ -14,6 +14,8 @@ MESSAGES: dict[str, str] = {
     "peer-not-seen": "{node} has not been seen since startup",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
     "peer-no-heartbeat": "no heartbeat from {node} since startup",
+    "peer-unreadable": "heartbeats of an incompatible version of hbcored arrive: waiting for {node}, which is not "
+    "fenced",
     "clock-differs": "the clock of {peer} differs by {seconds} s from that of {node}",
     "clock-changed": "the clock of {peer} now differs by {seconds} s from that of {node}",
     "peer-restarted": "{node} restarted",
@@ -402,6 +404,7 @@ MESSAGES: dict[str, str] = {
     "why-started-alone": "not started: {node} has not heard {peer} since it started",
     "why-timing-unconfirmed": "not started: {peer} has not confirmed this node's longer deadtime or grace period",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
+    "why-unreadable": "not started: {peer} runs an incompatible version of hbcored, and may be running the group",
     "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
     "why-probing": "checking whether its virtual IP is in use",
@@ -436,6 +439,8 @@ MESSAGES: dict[str, str] = {
     "alarm-left-blocked": "hbcored on {node} has exited after it failed to stop {group}: {reason}",
     "error-in-log": "the error is in the log of {node}",
     "alarm-node-not-seen": "{node} has not been seen since startup. No redundancy until it joins",
+    "alarm-incompatible-version": "the peer at {source} runs an incompatible version of hbcored, whose heartbeats "
+    "{node} cannot read",
     "alarm-one-way": "{node} sends heartbeats but does not receive them",
     "alarm-no-heartbeat": "no heartbeat from {node} on {link}: {reason}",
     "alarm-link": "heartbeat link {link} to {node} is down, leaving only {left}. If that fails too, neither node can "
@@ -542,6 +547,8 @@ MESSAGES: dict[str, str] = {
     "fence-self": "{node} is the local node and cannot fence itself",
     "fence-after-stall": "this node has just stalled, and may have missed heartbeats from {node}. Repeat the command",
     "fence-node-alive": "{node} is not off: it is sending heartbeats ({contact})",
+    "node-unreadable": "{node} may be running: heartbeats of an incompatible version of hbcored arrive. Stop hbcored "
+    "on their sender (see `hbctl health`), and try again after initdead",
     "fence-node-awaited": "{node} may still be starting. Try again when it is declared unreachable, after initdead",
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
     "fence-witness-unprobed": "a witness cannot check whether {node} still responds, and no server reports that it "
@@ -674,8 +681,8 @@ MESSAGES: dict[str, str] = {
     "reload-process-died": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
     "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl system "
     "reload`",
-    "reload-incompatible-version": "reload refused: the new hbcored is incompatible with the running version. Run "
-    "`hbctl cluster stop`, then start hbcored",
+    "reload-incompatible-version": "reload refused: the new hbcored is incompatible with the running one. Run `hbctl "
+    "cluster stop --all`, install the new version on every node, and run `hbctl cluster start --all`",
     "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl cluster stop`, then "
     "start hbcored",
     "reload-watchdog-changed": "reload refused: ha.cf no longer names the armed watchdog, which would reset this node. "

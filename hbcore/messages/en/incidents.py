@@ -69,6 +69,7 @@ MESSAGES: dict[str, str] = {
     "incident-no-coordinator": "Pacemaker has no designated controller (DC)",
     "incident-cluster-blocked": "Pacemaker is configured to start no resources",
     "incident-unmanaged-node": "the cluster software on {subject} does not respond",
+    "incident-incompatible": "the nodes run incompatible versions of hbcored",
     "incident-duplicate-name": "two hosts use the node name {subject}",
     "incident-disk": "{node} cannot write to its disk",
     "incident-disk-full": "the disk of {node} is full",

@@ -12,6 +12,8 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-fence-failed": "To retry now, run `hbctl node fence {node}`. Use `hbctl fence confirm` only if you "
     "have verified that it is off",
     "remedy-alarm-not-confirmed-off": "Start hbcored on {node}, or run `hbctl node fence {node}`",
+    "remedy-alarm-incompatible-version": "On each node that is not upgraded yet, one at a time, run `systemctl stop "
+    "hbcored`, install the new version, and run `systemctl start hbcored`",
     "remedy-alarm-left-blocked": "To continue without {node}, power it off, then run `hbctl fence confirm {node}`",
     "remedy-why-vip-answers": "If {peer} is off and the network answers for it, run `hbctl fence confirm {peer} "
     "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",

@@ -12,10 +12,10 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.host import clock
-from hbcore.links.codec.envelope import encode
+from hbcore.links.codec.envelope import encode, sign_payload
 from hbcore.links.link_set import LinkSet, ReceivedMessage
 from hbcore.model.config import ClusterConfig, LinkConfig, Media
-from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
+from hbcore.model.heartbeat import VERSION, Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.udp import send_datagram
 from tests.support.net.netns import NetNamespace, in_namespace, namespace_pair
@@ -65,7 +65,10 @@ def test_rejection_reports_its_reason_and_source() -> None:
     )
     assert send_invalid(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
     assert send_invalid(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-foreign-packets"
-    assert send_invalid(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
+    for version in (VERSION - 1, VERSION):
+        unreadable = sign_payload(b"another format", LOCAL_CONFIG.cluster_id, KEY, version)
+        assert send_invalid(a, unreadable, node2)[0] == "link-other-version"
+        assert send_invalid(a, unreadable[:-1] + b"?", node2)[0] == "link-wrong-key"
     send_datagram(a, encode(heartbeat(LOCAL_CONFIG), KEY), "10.0.0.255")
     received = []
     until(lambda: received.extend(node2.drain(100, Keyring(1, (KEY,)))) or received)  # type: ignore[func-returns-value]

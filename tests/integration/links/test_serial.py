@@ -33,6 +33,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion, LinkCo
 from hbcore.model.effects import PublishReport
 from hbcore.model.heartbeat import (
     MAX_GROUPS,
+    VERSION,
     Connectivity,
     Echo,
     GroupReport,
@@ -164,10 +165,17 @@ def test_invalid_payload_is_rejected_with_its_reason() -> None:
         assert isinstance(decode_payload(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), RejectReason), at
 
 
+def test_frame_of_another_version_is_told_from_noise_by_its_signature() -> None:
+    head = bytes([(VERSION - 1) << 4 | SHA1.id])
+    body = bytes(40)
+    assert decode_payload(head + serial_payload._sign(SHA1, CLUSTER, head + body) + body) is RejectReason.VERSION
+    assert decode_payload(head + bytes(8) + body) is RejectReason.BAD_MAGIC
+
+
 @settings(max_examples=300)
 @given(st.binary(max_size=200))
 def test_decoding_a_signed_arbitrary_body_never_raises(body: bytes) -> None:
-    head = bytes([0x10 | SHA1.id])
+    head = bytes([VERSION << 4 | SHA1.id])
     data = head + serial_payload._sign(SHA1, CLUSTER, head + body) + body
     assert isinstance(decode_payload(data), (Heartbeat, RejectReason))
 

@@ -81,7 +81,7 @@ def _field_spec(
 
 FIELDS: dict[type, FieldSpec] = {
     PulseCore: _field_spec(
-        constant="lease_timing _timing _elections _uses_majority _steady_state _advertised handover",
+        constant="lease_timing _timing _elections _uses_majority _steady_state _advertised handover _unreadable_ns",
         ages={"_last_received_ns": 1},
         custom="leases duplicate_detector peers pings daemon _last_header _send_times _next_heartbeat_ns"
         " _stall_detector",
@@ -176,7 +176,7 @@ FIELDS: dict[type, FieldSpec] = {
         reset={"leaving": bool, "left": bool, "abstain_until_ns": int, "observing_since_ns": int},
     ),
     PeerView: _field_spec(
-        constant="name timing lease macs base_ips",
+        constant="name timing lease macs base_ips unreadable_ns",
         verbatim="left",
         custom="pulse_started_ns created_ns incarnation report group_reports group_histories",
         ages={

@@ -187,6 +187,17 @@ def _shut_down_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -
     return partial(_restart_hbcored, world, machine)
 
 
+def _upgrade(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    """Shut hbcored down cleanly. When the fault ends, it is started with the next wire version."""
+    machine.request_shutdown()
+
+    def start() -> None:
+        machine.wire_version += 1
+        _restart_hbcored(world, machine)
+
+    return start
+
+
 def _reboot(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """Shut the machine down in an orderly way: first hbcored, then DRBD. It boots again when the fault ends."""
     has_ended = False
@@ -323,6 +334,7 @@ INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] =
     "kill-pulse": _kill_pulse,
     "kill-hbcored": _kill_hbcored,
     "shutdown": _shut_down_hbcored,
+    "upgrade": _upgrade,
     "reboot": _reboot,
     "crash-point": _set_crash_point,
     "disk": _degrade_disk,

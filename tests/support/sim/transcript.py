@@ -46,6 +46,7 @@ TEMPLATES = {
     "fault-kill-pulse": "the heartbeat process on {node} is killed",
     "fault-kill-hbcored": "all hbcored processes on {node} are killed; services keep running",
     "fault-shutdown": "hbcored on {node} is shut down",
+    "fault-upgrade": "hbcored on {node} is shut down for an upgrade to an incompatible version",
     "fault-reboot": "{node} is shut down for a reboot",
     "fault-crash-point": "a crash while handling an event is scheduled on {node} ({detail})",
     "fault-disk-slow": "disk writes on {node} take {ms} ms",

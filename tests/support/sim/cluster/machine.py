@@ -58,6 +58,7 @@ class SimMachine:
 
     Attributes:
         can_boot: False keeps the machine off, even if a fence device powers it on.
+        wire_version: It can read only the heartbeats of machines with the same number.
         starts_enabled_services: False once an operator has disabled the world's `enabled_services` here.
         replicas: Its DRBD replicas, by resource.
         paused: The hypervisor has stopped the whole machine, including its kernel and clock.
@@ -97,6 +98,7 @@ class SimMachine:
         self.checker_down = False
         self.lacks_sbd = False
         self.can_boot = True
+        self.wire_version = 0
         self.starts_enabled_services = True
         self.replicas: dict[str, SimReplica] = {}
         self.disk_latency_ns = MS

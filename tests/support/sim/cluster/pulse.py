@@ -88,7 +88,7 @@ class SimPulse:
         self.accepted_heartbeats: deque[tuple[str, Heartbeat]] = deque(maxlen=MAX_REPLAYABLE_HEARTBEATS)
         self.renewal_pause_ns = 0  # freezes the next renewal for this long between its token and its gate update
         self.interrupted: InterruptedRenewal | None = None
-        self._heartbeat_queue: deque[tuple[str, int, Heartbeat]] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
+        self._heartbeat_queue: deque[tuple[str, int, Heartbeat | None]] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
         self._ping_replies: deque[PingReplied] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
 
     @property
@@ -98,8 +98,8 @@ class SimPulse:
 
     # -- Input ---------------------------------------------------------------------------------------------------------
 
-    def receive_heartbeat(self, link: str, heartbeat: Heartbeat) -> None:
-        """Put a heartbeat into the socket's queue, and process it at once unless pulse is stopped."""
+    def receive_heartbeat(self, link: str, heartbeat: Heartbeat | None) -> None:
+        """Queue a heartbeat (None if it is unreadable), and process it at once unless pulse is stopped."""
         self._heartbeat_queue.append((link, self.machine.now, heartbeat))
         self._wake()
 
@@ -118,9 +118,12 @@ class SimPulse:
         read_pings = bool(self._heartbeat_queue) or not self.core.can_defer_ping_replies(self.machine.now)
         while self._heartbeat_queue:
             link, at_ns, heartbeat = self._heartbeat_queue.popleft()
-            kind, forward = self.core.receive_heartbeat(link, at_ns, heartbeat)
-            if kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT):
-                self.accepted_heartbeats.append((link, heartbeat))
+            if heartbeat is None:
+                forward = self.core.receive_unreadable(at_ns)
+            else:
+                kind, forward = self.core.receive_heartbeat(link, at_ns, heartbeat)
+                if kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT):
+                    self.accepted_heartbeats.append((link, heartbeat))
             if forward is not None:
                 self._forward_event(forward)
         while read_pings and self._ping_replies:

@@ -206,13 +206,14 @@ class SimWorld:
                 continue
             if loss and self._heartbeat_rng.chance(loss):
                 continue
-            self.schedule(self._draw_delay_ns(), partial(self._deliver_heartbeat, target, link.name, heartbeat))
+            deliver = partial(self._deliver_heartbeat, target, link.name, heartbeat, source.wire_version)
+            self.schedule(self._draw_delay_ns(), deliver)
             if duplication and self._heartbeat_rng.chance(duplication):
-                self.schedule(self._draw_delay_ns(), partial(self._deliver_heartbeat, target, link.name, heartbeat))
+                self.schedule(self._draw_delay_ns(), deliver)
 
-    def _deliver_heartbeat(self, target: SimMachine, link: str, heartbeat: Heartbeat) -> None:
+    def _deliver_heartbeat(self, target: SimMachine, link: str, heartbeat: Heartbeat, wire_version: int) -> None:
         if target.pulse is not None and not target.paused and heartbeat.header.cluster == target.config.cluster_id:
-            target.pulse.receive_heartbeat(link, heartbeat)
+            target.pulse.receive_heartbeat(link, heartbeat if wire_version == target.wire_version else None)
 
     def _draw_delay_ns(self) -> int:
         extra_ns = self.extra_delay_ns

@@ -79,13 +79,13 @@ def test_encoding_matches_hand_computed_bytes() -> None:
     ]
     payload = msgspec.msgpack.encode(
         [
-            *(1, 1_753_000_000, 1, 5, 2**63 + 5, 2),  # the last is max_version
+            *(1, 1_753_000_000, 1, 5, 2**63 + 5, SAMPLE_HEARTBEAT.header.max_version),  # the last is max_version
             bytes.fromhex("00 400000000000004d 00000005 51a0"),  # 45 ms
             bytes.fromhex("0138"),
             msgspec.msgpack.encode(report),
         ]
     )
-    header = b"\x89hbc" + bytes([2, 2]) + len(payload).to_bytes(2, "big") + CLUSTER
+    header = b"\x89hbc" + bytes([VERSION, 2]) + len(payload).to_bytes(2, "big") + CLUSTER
     digest = hmac.new(b"0576e27920f46d92", header + payload, hashlib.sha1).digest()
     assert encode(SAMPLE_HEARTBEAT, SHA1) == header + digest + payload
 
@@ -196,7 +196,7 @@ PAYLOAD = VALID[36:]
         (b"x" * (MAX_BYTES + 1), RejectReason.OVERSIZED),
         (b"x" * MAX_BYTES, RejectReason.BAD_MAGIC),
         (b"##", RejectReason.BAD_MAGIC),
-        (VALID[:4] + b"\3" + VALID[5:], RejectReason.VERSION),
+        (VALID[:4] + bytes([VERSION + 1]) + VALID[5:], RejectReason.BAD_SIGNATURE),
         (sign_payload(PAYLOAD, CLUSTER, SHA1, version=VERSION - 1), RejectReason.VERSION),
         (VALID[:5] + b"\7" + VALID[6:], RejectReason.UNKNOWN_KEY),
         (VALID[:-1] + bytes([VALID[-1] ^ 1]), RejectReason.BAD_SIGNATURE),

@@ -99,7 +99,8 @@ def test_corrupted_datagrams_decode_within_limits_or_are_rejected() -> None:
         if signed:
             payload = valid[len(valid) - int.from_bytes(valid[6:8], "big") :]
             payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
-            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, valid[4])
+            version = valid[4] if rng.random() < 0.98 else valid[4] + 1
+            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, version)
         else:
             data = unauthenticated_datagram(valid, key, rng)
         decoded = decode(data, KEYRING, CLUSTER, 2)

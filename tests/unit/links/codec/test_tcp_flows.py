@@ -16,7 +16,7 @@ from hbcore.links.codec import envelope, tcp_flows
 from hbcore.links.codec.envelope import RejectReason, sign_payload
 from hbcore.links.link_set import decode_datagram
 from hbcore.model.config import MS, SECOND, Timing
-from hbcore.model.heartbeat import MAX_BYTES, Echo, IncarnationKey
+from hbcore.model.heartbeat import MAX_BYTES, VERSION, Echo, IncarnationKey
 from hbcore.model.keys import AuthKey
 from hbcore.model.tcp_flows import (
     MAX_FLOWS,
@@ -136,9 +136,7 @@ INVALID_FIELDS: list[dict[str, object]] = [
 def test_out_of_range_page_is_rejected(changed: dict[str, object]) -> None:
     def decode_with(**fields: object) -> FlowPage | RejectReason:
         payload = msgspec.msgpack.encode(list((VALID_FIELDS | fields).values()))
-        return tcp_flows.decode(
-            sign_payload(payload, CLUSTER, SHA1, tcp_flows.VERSION, tcp_flows.MAGIC), KEYRING, CLUSTER, 2
-        )
+        return tcp_flows.decode(sign_payload(payload, CLUSTER, SHA1, VERSION, tcp_flows.MAGIC), KEYRING, CLUSTER, 2)
 
     assert isinstance(decode_with(), FlowPage)
     assert decode_with(**changed) is RejectReason.MALFORMED
@@ -177,9 +175,8 @@ def test_corrupted_datagrams_decode_within_limits_or_are_rejected() -> None:
         if signed:
             payload = valid[len(valid) - int.from_bytes(valid[6:8], "big") :]
             payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
-            data = sign_payload(
-                payload, CLUSTER if rng.random() < 0.98 else b"another1", key, tcp_flows.VERSION, tcp_flows.MAGIC
-            )
+            version = VERSION if rng.random() < 0.98 else VERSION + 1
+            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, version, tcp_flows.MAGIC)
         else:
             data = unauthenticated_datagram(valid, key, rng)
         decoded = decode_datagram(data, KEYRING, CLUSTER, 2)
