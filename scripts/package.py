@@ -26,6 +26,7 @@ from tempfile import TemporaryDirectory
 from hbcore import __version__
 from hbcore.admin.install.components import render_package_files
 from hbcore.cli.install.documentation import render_documentation
+from hbcore.model import heartbeat
 
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
 DIST_DIR = SOURCE_ROOT / "dist"
@@ -113,6 +114,7 @@ def build_package(kind: str, version: str) -> Path:
     init_file = site_packages / "hbcore/__init__.py"  # `hbctl status` shows which package each node runs
     init_file.write_text(init_file.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
     create_launchers(root)
+    write_file(root / INSTALL_DIR / "wire-version", f"{heartbeat.VERSION}\n")  # read by the next package's preinst
     for path, text in render_documentation("from the package hbtui", translated=False).items():
         write_file(root / "usr/share" / path, text)
     for path, text in render_package_files(f"/{INSTALL_DIR}/bin").items():
@@ -242,6 +244,7 @@ def fill_template(name: str, **values: object) -> str:
         "FIRST": PYTHON_VERSIONS[0],
         "AFTER": f"3.{int(PYTHON_VERSIONS[-1][2:]) + 1}",
         "LIBC": GLIBC_VERSION,
+        "WIRE": heartbeat.VERSION,
         **values,
     }
     return re.sub(r"@([A-Z]+)@", lambda match: str(substitutions[match[1]]), (PACKAGING_DIR / name).read_text())
@@ -268,8 +271,8 @@ def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Pa
     write_file(root / "DEBIAN/control", control)
     write_file(root / "DEBIAN/conffiles", "".join(f"/{path.relative_to(root)}\n" for path in iter_files(root / "etc")))
     write_file(root / "DEBIAN/triggers", (PACKAGING_DIR / "triggers").read_text())
-    for script in ("postinst", "prerm", "postrm"):
-        write_file(root / "DEBIAN" / script, (PACKAGING_DIR / script).read_text(), 0o755)
+    for script in ("preinst", "postinst", "prerm", "postrm"):
+        write_file(root / "DEBIAN" / script, fill_template(script), 0o755)
     artifact = DIST_DIR / f"hbtui_{version}_{architecture}.deb"
     argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", str(root), str(artifact)]
     subprocess.run(
@@ -281,7 +284,8 @@ def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Pa
 def build_rpm(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
     finalize_tree(root, commit_time)
     spec = build_dir / "hbtui.spec"
-    write_file(spec, fill_template("hbtui.spec", VERSION=to_package_version(version), ROOT=root))
+    preinst = fill_template("preinst")
+    write_file(spec, fill_template("hbtui.spec", VERSION=to_package_version(version), ROOT=root, PREINST=preinst))
     settings = {"_topdir": build_dir / "rpm", "_buildhost": "hbtui", "use_source_date_epoch_as_buildtime": 1}
     argv = ["rpmbuild", "-bb", "--quiet", *(f"--define={name} {value}" for name, value in settings.items()), str(spec)]
     subprocess.run(argv, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)})

@@ -7,7 +7,7 @@ License: GPL-2.0-or-later
 AutoReqProv: no
 Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14 or python3.15)
 Requires: glibc >= @LIBC@, systemd, findutils
-Requires(pre): shadow-utils
+Requires(pre): shadow-utils, /usr/bin/flock
 Recommends: nftables, iproute, logrotate, procps-ng
 %global __os_install_post %{nil}
 %global debug_package %{nil}
@@ -33,6 +33,7 @@ cp -a @ROOT@/. %{buildroot}
 /usr/lib/hbtui/lib
 /usr/lib/hbtui/pyvenv.cfg
 /usr/lib/hbtui/steps
+/usr/lib/hbtui/wire-version
 /usr/bin/*
 /usr/sbin/*
 /usr/lib/systemd/system/*
@@ -45,6 +46,8 @@ cp -a @ROOT@/. %{buildroot}
 %dir /etc/ha.d/resource.d
 %dir /var/lib/hbcore
 
+%pre
+@PREINST@
 %post
 /usr/lib/hbtui/steps python
 /usr/lib/hbtui/steps installed

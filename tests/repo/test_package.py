@@ -31,7 +31,7 @@ def test_packaged_units_use_the_packaged_paths() -> None:
 
 
 def test_maintainer_scripts_parse_and_use_valid_hbctl_commands() -> None:
-    for name in ("steps", "postinst", "prerm", "postrm"):
+    for name in ("steps", "preinst", "postinst", "prerm", "postrm"):
         subprocess.run(["sh", "-n", str(SCRIPTS / name)], check=True)
     commands = re.findall(r"^[^#\n]*\bhbctl ([a-z][\w -]*)", (SCRIPTS / "steps").read_text(), re.MULTILINE)
     assert {parse_command_line(command.split()) for command in commands} == {

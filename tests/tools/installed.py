@@ -98,7 +98,7 @@ DNF = "dnf -q -y --disablerepo=* --releasever=9"
 RPM_SETUP = """
 apt-get update -q && apt-get install -q -y --no-install-recommends python3 dnf rpm
 printf '%s\\n' 'Name: base' 'Version: 9' 'Release: 1' 'Summary: the system' 'License: none' 'BuildArch: noarch' \\
-    'Provides: python3 = 3.11, glibc = 2.36, systemd, shadow-utils, findutils, /bin/sh' \\
+    'Provides: python3 = 3.11, glibc = 2.36, systemd, shadow-utils, findutils, /bin/sh, /usr/bin/flock' \\
     '%description' '%files' >base.spec
 rpmbuild -bb --quiet --define '_rpmdir /root' base.spec && rpm -i --nodeps noarch/base-*.rpm
 """
@@ -246,6 +246,7 @@ def check_package(kind: str) -> None:
             system.run(f"cd /root && {manager.prepare.strip()}", internet=True)
         check_install(pair, network, manager.install, package, report)
         add_database(pair)
+        check_refused_upgrade(pair[1], manager, upgrade, report)
         check_upgrade(pair, network, manager, upgrade, report)
         assert [system.execute("systemctl restart db").returncode for system in pair] == [0, 1], "wrong permits"
         check_removal(pair, network, manager, report)
@@ -311,6 +312,21 @@ def add_database(pair: Sequence[Container]) -> None:
     for system in pair:
         system.run(DATABASE_UNITS)
     pair[0].run("hbctl group add systemd:srv.mount systemd:db --name db --prefer node1 --unfenced-disk accept --yes")
+
+
+def check_refused_upgrade(system: Container, manager: PackageManager, package: Path, report: Reporter) -> None:
+    """Make the installed package claim another wire version, or none, and check that an upgrade changes nothing."""
+    wire_file = "/usr/lib/hbtui/wire-version"
+    upgrade = manager.upgrade.format(upload(system, package))
+    read_state = f"{MAIN_PID}; hbctl version; stat -c '%i %Z' /usr/lib/hbtui/steps"
+    before = system.run(read_state)
+    system.run(f"cp {wire_file} /root")
+    for change in (f"echo 0 >{wire_file}", f"rm {wire_file}"):
+        result = system.execute(f"{change}; {upgrade} 2>&1")
+        assert result.returncode and "hbctl cluster stop --all" in result.stdout, result.stdout
+        assert system.run(read_state) == before
+    system.run(f"cp /root/wire-version {wire_file}")
+    report("an upgrade from another wire version is refused while hbcored runs")
 
 
 def check_upgrade(
