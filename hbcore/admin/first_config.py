@@ -36,6 +36,7 @@ class InitOptions(Struct, frozen=True):
         name: The group's display name, or "".
         profile: The timing profile, or "" for the default.
         prefer: The node that the group prefers, or "" for the first.
+        exclusive: The group's `exclusive`: "true", "false", or "" to let its resources decide.
     """
 
     node: str
@@ -48,6 +49,7 @@ class InitOptions(Struct, frozen=True):
     name: str = ""
     profile: str = ""
     prefer: str = ""
+    exclusive: str = ""
 
 
 def parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
@@ -132,6 +134,9 @@ def render_files(options: InitOptions) -> dict[str, str]:
         group_files = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
         if options.name:
             group_files = group_edit.edit(group_files, 0, group_edit.GroupEdit(title=options.name))
+        if options.exclusive:
+            edit = group_edit.GroupEdit(options={"exclusive": options.exclusive})
+            group_files = group_edit.edit(group_files, 0, edit)
         if yaml := group_edit.apply_default_failback(group_files, 0).yaml:
             texts[HBCORE_YAML] = yaml
     _require_no_unfenced_disk(texts)

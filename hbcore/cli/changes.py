@@ -2,11 +2,13 @@
 
 On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
 command itself counts as confirmation, unless the change restarts a resource or destroys data: that requires --yes.
---yes never confirms that the other servers are stopped, because scripts pass it routinely.
+--yes never confirms that the other servers are stopped, or that a service may run twice, because scripts pass it
+routinely.
 """
 
 from __future__ import annotations
 
+import shutil
 import sys
 import threading
 from collections.abc import Iterator
@@ -20,7 +22,7 @@ from hbcore.api.client.last_command import forget_last_command
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, OverlapQuestion
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
 from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
@@ -56,11 +58,31 @@ def review_and_apply(
 ) -> int:
     """Like `run_change`, on a channel that is already open."""
     preview = channel.preview(request)
+    if exclusive := ask_exclusive(invocation, preview.overlap):
+        request = request.with_exclusive(exclusive)
+        preview = channel.preview(request)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
 
     return review_plan(invocation, ChangePlan(preview, apply), confirm_name=confirm_name)
+
+
+def ask_exclusive(invocation: Invocation, overlap: OverlapQuestion | None) -> str:
+    """Ask whether two copies of a service may run at once, and return the group's `exclusive`: "true" or "false".
+
+    Returns "" if there is no question or nobody to ask. A dry run never asks.
+    """
+    if overlap is None or invocation.dry_run or not invocation.is_interactive:
+        return ""
+    lines = [
+        overlap.question.text,
+        overlap.advice.text,
+        "  " + format_message("overlap-if-no", outcome=overlap.if_no.text),
+        "  " + format_message("overlap-if-yes", outcome=overlap.if_yes.text),
+    ]
+    print_notice("\n".join(render.wrap_lines(lines, shutil.get_terminal_size().columns)))
+    return "false" if ask_yes_no(format_message("overlap-prompt")) else "true"
 
 
 def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str = "") -> int:
@@ -140,7 +162,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
             "messages": result.messages,
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
-        hidden = ("base", "refusal", "unconfirmed")
+        hidden = ("base", "refusal", "unconfirmed", "overlap")
         shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in hidden}
         shown |= shown.pop("details", {}) | result.details
         print_json({**outcome, **shown, **({"error": error} if error else {})})

@@ -36,13 +36,14 @@ def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
         return True, "weight-filesystem", mount.name
     if storage := next(filter(is_opaque_storage, resources), None):
         return True, "weight-storage", storage.name
-    exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
+    exclusive = next((r for r in resources if not is_known_non_exclusive(r)), None)
     if exclusive is not None:
         return True, "weight-unknown-agent", exclusive.name
     return False, "weight-known-light", resources[0].name if resources else ""
 
 
-def _is_non_exclusive(resource: Resource) -> bool:
+def is_known_non_exclusive(resource: Resource) -> bool:
+    """True for an address, a network share or a listed service."""
     if resource.agent == "address" or resource.base_kind in NON_EXCLUSIVE_SCRIPTS:
         return True
     filesystem = resource.filesystem

@@ -834,6 +834,7 @@ class DaemonLoop:
         self._inputs.replicas = self._drbd.list_details() if self._drbd else {}
         self._inputs.unreachable, self._inputs.addresses = self._peers.unreachable, self._peers.addresses
         self._inputs.unit_warnings = self._unit_gates.warnings
+        self._inputs.unmonitored_groups = self._unit_gates.unmonitored_groups
         self._inputs.alert_failures = self._alerts.failures
         self._inputs.is_migrating = bool(self._migration.step)
         self._inputs.scsi_key_error = self._scsi_key.error

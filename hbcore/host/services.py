@@ -19,6 +19,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.host.procfs import ROOT
+from hbcore.model.config import Resource
 
 QUERY_TIMEOUT_S = 20.0  # systemd does not answer while it reloads
 LINK_DIR = Path("/etc/systemd/system")  # `systemctl disable` deletes the aliases and linked unit files here
@@ -28,7 +29,7 @@ _START_COMMANDS = ("ExecStartPre", "ExecStart", "ExecStartPost")
 _REQUIREMENTS = ("Requires", "BindsTo")
 _STATES = ("Id", "LoadState", "ActiveState", "UnitFileState", "Description")
 _DEPENDENCIES = (*_REQUIREMENTS, "Wants", "WantedBy", "ConsistsOf", "Triggers", "After", "Requisite", "PartOf")
-_PROPERTIES = (*_STATES, *_START_COMMANDS, *_DEPENDENCIES, "ExecStop", "DropInPaths")
+_PROPERTIES = (*_STATES, *_START_COMMANDS, *_DEPENDENCIES, "ExecStop", "RemainAfterExit", "DropInPaths")
 _POSTGRESQL_INSTANCE = re.compile(r"postgresql@(?P<version>\d[\d.]*)-(?P<cluster>[\w.-]+)\.service")
 _NO_OP_COMMAND = re.compile(r"\{ path=(\S*/)?true ;")
 
@@ -44,6 +45,8 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
         is_pending: It is starting or stopping. So is, most of the time, a unit that keeps crashing.
         is_enabled: It starts at boot, and `systemctl disable` prevents that.
         is_wrapper: It runs nothing itself, so its state says nothing about the services that it pulls in.
+        remains_active: It stays active without a process, so its state does not reveal a failure. This is False for an
+            init script, which has its own status action.
         triggers: For a timer, path or socket, the units that it starts.
         after: The units that it is ordered after.
         pulls_in: The services that a request to start it starts too.
@@ -59,6 +62,7 @@ class SystemdUnit(Struct, frozen=True, kw_only=True):
     is_pending: bool
     is_enabled: bool
     is_wrapper: bool
+    remains_active: bool
     triggers: tuple[str, ...]
     after: tuple[str, ...]
     pulls_in: tuple[str, ...]
@@ -107,6 +111,11 @@ def list_unbound_helpers(unit: SystemdUnit, pulled_in: Mapping[str, SystemdUnit]
     bound = {unit.name} | {helper.name for helper in helpers if unit.name in helper.requires}
     parts = (helper for helper in helpers if bound.intersection(helper.part_of))
     return [helper.name for helper in parts if not (bound | managed).intersection(helper.requires, helper.after)]
+
+
+def hides_failure(unit: SystemdUnit, resource: Resource) -> bool:
+    """True if nothing would notice that the service behind a resource's unit has failed."""
+    return unit.remains_active and resource.check is None
 
 
 def read_unit_files(name: str) -> str:
@@ -204,6 +213,7 @@ def parse_unit(text: str) -> SystemdUnit | None:
         is_pending=active_state in ("activating", "deactivating"),
         is_enabled=file_state == "enabled" or (is_init_script and "multi-user.target" in list_names("WantedBy")),
         is_wrapper=is_wrapper,
+        remains_active=properties["RemainAfterExit"] == ["yes"] and not is_init_script,
         triggers=list_names("Triggers"),
         after=list_names("After"),
         pulls_in=pulls_in,

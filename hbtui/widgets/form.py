@@ -113,6 +113,14 @@ def use_plain_scrollbar(widget: Widget) -> None:
         widget.vertical_scrollbar.renderer = PlainScrollBar  # type: ignore[misc]
 
 
+class SingleClickButton(Button):
+    """A button that ignores the second half of a double click, which was aimed at what the dialog has covered."""
+
+    def on_click(self, event: events.Click) -> None:
+        if event.chain > 1:
+            event.prevent_default()
+
+
 def set_label(button: Button, label: str) -> None:
     """Change a button's label and adjust its width, which Textual would leave as it was."""
     if str(button.label) != label:

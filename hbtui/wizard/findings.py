@@ -41,7 +41,7 @@ def _merge_nodes(result: DraftResult) -> Iterator[tuple[ConfigFinding, str]]:
     merged: dict[str, tuple[ConfigFinding, list[str]]] = {}
     for node, findings in result.findings.items():
         for finding in findings:
-            if finding.severity != "note":
+            if finding.severity != "note" and finding.code != "overlap-assumed":  # the review asks instead
                 merged.setdefault(finding.text, (finding, []))[1].append(node)
     for text, (finding, nodes) in merged.items():
         yield finding, f"{', '.join(nodes)}: {text}" if all(nodes) else text

@@ -14,7 +14,7 @@ from __future__ import annotations
 import math
 import time
 
-from textual import events, getters, work
+from textual import getters, work
 from textual.app import ComposeResult
 from textual.binding import Binding
 from textual.containers import Horizontal, Vertical, VerticalScroll
@@ -23,6 +23,7 @@ from textual.screen import ModalScreen
 from textual.widgets import Button, Input, Label
 
 from hbcore.api.client.public import ControlError
+from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config import build_undo_request
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
@@ -36,10 +37,11 @@ from hbtui.views.header import truncate
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
-from hbtui.widgets.form import set_label
+from hbtui.widgets.form import SingleClickButton, set_label
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from screens.base import BaseApp
 from screens.dialogs.command_options import CommandOptions
+from screens.dialogs.overlap import OverlapDialog
 
 CONFIRM_DELAY_S = 3.0
 MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
@@ -74,14 +76,6 @@ def notify_outcome(app: BaseApp, title: str, operation: Operation, outcome: Outc
 def _is_obsolete(preview: ActionPlan | DraftResult) -> bool:
     """True if an undo has nothing to restore, or conflicts with a later change. Other refusals may be temporary."""
     return not preview.changed if preview.refusal is None else preview.refusal.code in OBSOLETE_UNDO_CODES
-
-
-class SingleClickButton(Button):
-    """A button that ignores the second half of a double click, which was aimed at what the dialog has covered."""
-
-    def on_click(self, event: events.Click) -> None:
-        if event.chain > 1:
-            event.prevent_default()
 
 
 class ConfirmDialog(ModalScreen[bool]):
@@ -278,9 +272,13 @@ class ConfirmDialog(ModalScreen[bool]):
             await self.operation.load_preview()
         except ControlError as error:
             self.note = self.note or ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
+        preview = self.operation.preview
+        if isinstance(preview, DraftResult) and preview.overlap is not None:
+            self.operation.preview = None
+            self.app.push_screen(OverlapDialog(preview.overlap), self.answer_overlap)
+            return
         self.is_loading = False
         self.paint()
-        preview = self.operation.preview
         confirmed_early = self.confirmed_early
         self.confirmed_early = False
         if isinstance(preview, DraftResult) and not (
@@ -293,6 +291,15 @@ class ConfirmDialog(ModalScreen[bool]):
             self.set_focus(self.name_input if self.name_row.display and self.name_missing else None)
             if confirmed_early:
                 self.show_key_hint("tui-plan-too-early")
+
+    def answer_overlap(self, exclusive: str | None) -> None:
+        """Preview the change with the answer to `DraftResult.overlap`, or close the dialog if there is none."""
+        self.confirmed_early = False
+        if exclusive and isinstance(self.operation.command, ChangeRequest):
+            self.operation.command = self.operation.command.with_exclusive(exclusive)
+            self.refresh_preview()
+        else:
+            self.call_later(self.action_leave)
 
     def on_typeahead_app_key_discarded(self, event: BaseApp.KeyDiscarded) -> None:
         if event.key == "y":
@@ -309,6 +316,8 @@ class ConfirmDialog(ModalScreen[bool]):
         self.paint()
 
     def tick(self) -> None:
+        if isinstance(self.app.screen, OverlapDialog):  # a new preview would ask again
+            return
         if self.sent_at is None and self.operation.is_target_replaced:
             self.operation.preview = None
             self.refresh_preview(((format_message("tui-plan-other-node", node=self.model.source.name), "warn"),))

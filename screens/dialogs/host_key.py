@@ -19,8 +19,8 @@ from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views.rows import Cell
 from hbtui.widgets.bar import Bar
+from hbtui.widgets.form import SingleClickButton
 from screens.base import BaseApp
-from screens.dialogs.confirm import SingleClickButton
 
 
 class HostKeyDialog(ModalScreen[str]):

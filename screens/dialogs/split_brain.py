@@ -21,8 +21,9 @@ from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
+from hbtui.widgets.form import SingleClickButton
 from screens.base import BaseApp
-from screens.dialogs.confirm import FRAME_WIDTH, MAX_WIDTH, SingleClickButton
+from screens.dialogs.confirm import FRAME_WIDTH, MAX_WIDTH
 
 COLUMN_GAP = 2
 

@@ -23,6 +23,7 @@ from hbtui.widgets.form import Form, FormField
 from hbtui.widgets.form_fields import validate_ip_address, validate_ip_prefix, validate_url
 from hbtui.wizard.catalog import WEB_SERVERS
 from hbtui.wizard.resources import DEFAULT_CHECK_PATH
+from screens.dialogs.overlap import OverlapDialog
 from screens.setup.flow import (
     REMEMBER_FIELD,
     SUDO_FIELD,
@@ -146,7 +147,7 @@ class CreateClusterFlow(ProvisionFlow):
         self.protection = FormStep(_("Protection"), format_message("tui-create-protection"), ())
         self.review = ReviewStep(
             self,
-            lambda: self.session.check_cluster(self.build_options()),
+            self.check_service,
             _("Create cluster"),
             describe=self.describe_extras,
             command=self.format_command,
@@ -154,6 +155,7 @@ class CreateClusterFlow(ProvisionFlow):
         self.progress = RunStep(self, self.create, _("Start"), _("Open dashboard"))
         self.servers: Sequence[str] = ()  # the names of the nodes that are not witnesses
         self._proposed_check = ""
+        self._exclusive = ""  # the answer to the question about the services
         checks = CheckStep(self, self.check_hosts, _("Checks"))
         self.steps = [self.hosts, checks, self.service, self.protection, self.review, self.progress]
 
@@ -183,13 +185,15 @@ class CreateClusterFlow(ProvisionFlow):
             address=values["address"],
             services=tuple(values["services"].split()),
             name=values["name"],
+            exclusive=self._exclusive,
             test_failover=bool(values["test"]),
         )
 
     def format_command(self) -> str:
         options = self.build_options()
         pairs = [("address", options.address), *(("service", name) for name in options.services)]
-        pairs += [("name", options.name), *(("witness", host) for host in options.witnesses)]
+        pairs += [("name", options.name), ("exclusive", options.exclusive)]
+        pairs += [("witness", host) for host in options.witnesses]
         pairs += [*(("interface", name) for name in options.interfaces), ("ping", options.ping)]
         pairs += [("profile", options.profile)]
         flags = {"test-failover": options.test_failover, "overwrite": options.overwrite}
@@ -233,6 +237,21 @@ class CreateClusterFlow(ProvisionFlow):
             self.service.form.set_fields(build_service_fields(result.networks, result.services))
             self.protection.form.set_fields(list(build_protection_fields(self.servers)))
         return result
+
+    async def check_service(self) -> CheckedPlan:
+        """Plan the whole setup, after asking whether two copies of the services may run at once if that is unknown."""
+        result = await self.session.check_cluster(self.build_options())
+        if result.overlap is None:
+            return result
+        self._exclusive = await self.app.push_screen_wait(OverlapDialog(result.overlap))
+        if not self._exclusive:
+            raise ControlError("action-no-changes")
+        return await self.session.check_cluster(self.build_options())
+
+    def show_step(self, index: int) -> None:
+        if index < self.steps.index(self.review):  # the services may change, and so may the user's mind
+            self._exclusive = ""
+        super().show_step(index)
 
     async def create(self) -> list[Line]:
         outcome = await self.progress.run_plan(self.review.result, self.describe_extras())

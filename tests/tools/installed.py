@@ -2,10 +2,11 @@
 
     deb, rpm     install, upgrade and remove the package, as in docs/guide/install.md
     old-python   install from source on Debian 11, with conda-forge's Python (needs micromamba)
+    first        set up three nodes for Caddy, dnsmasq and Unbound with the README's command, and time a failover
     services     put Debian's own web servers and databases under cluster control, and inject faults
     routine      administer Apache, MariaDB and PostgreSQL in such a cluster: upgrades, restarts, reboots and mistakes
 
-Two containers, each with its own systemd, share a private network with their clients. The results go to
+The containers, each with its own systemd, share a private network with their clients. The results go to
 build/measurements. The Debian trees are kept in build/clean; delete it to renew them.
 """
 
@@ -26,6 +27,7 @@ from typing import NamedTuple
 from hbcore import __version__
 from tests.support.cluster.containers import VIP, Container, Network, create_network
 from tests.support.cluster.stock.cluster import StockCluster, run_stock_cluster
+from tests.support.cluster.stock.first_service import FIRST_SERVICES, measure_failover
 from tests.support.cluster.stock.routine import PACKAGES, TASKS, prepare_routine
 from tests.support.cluster.stock.scenarios import FAULTS, add_groups
 from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
@@ -50,6 +52,7 @@ apt-get -qq --download-only --reinstall install '?installed'
 """
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 SUITES = {"12": "bookworm", "13": "trixie"}
+FIRST_FAILOVER_LIMIT_S = 2.0
 MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
 Scenarios = Mapping[str, Callable[[StockCluster], None]]
@@ -252,6 +255,18 @@ def check_package(kind: str) -> None:
         check_removal(pair, network, manager, report)
 
 
+def check_first_services() -> None:
+    """Check that services that hbtui does not know fail over quickly after nothing but `hbctl cluster setup`."""
+    tree = bootstrap("bookworm", "bookworm", BASE_PACKAGES)
+    package = build_package("deb")
+    with open_report("first-service") as report:
+        for service in FIRST_SERVICES:
+            with create_network(SYSTEMS_DIR) as network:
+                outage_s = measure_failover(network, tree, package, service)
+            report(f"{service.name}: answers again {outage_s:.2f} s after a power loss")
+            assert outage_s < FIRST_FAILOVER_LIMIT_S
+
+
 def check_old_python() -> None:
     """Install from source on two systems with Python 3.9, and check that they fail over."""
     micromamba = shutil.which("micromamba") or sys.exit("old-python needs micromamba; see docs/guide/install.md")
@@ -396,7 +411,7 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    parts = [*PACKAGE_MANAGERS, "old-python", "services", "routine"]
+    parts = [*PACKAGE_MANAGERS, "old-python", "first", "services", "routine"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", default=parts, metavar="PART", help=f"{', '.join(parts)} (default: all)")
     selection = parser.add_argument_group("selection for `services` and `routine` (default: all)")
@@ -415,6 +430,8 @@ def main() -> None:
             check_package(kind)
     if "old-python" in options.parts:
         check_old_python()
+    if "first" in options.parts:
+        check_first_services()
     if {"services", "routine"}.isdisjoint(options.parts):
         return
     package = build_package("deb")

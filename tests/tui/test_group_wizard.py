@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ from textual.widget import Widget
 
 from hbcore.admin import inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
-from hbcore.api.requests.group import EditGroup, GroupSettings
+from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.changes import RequestParams
 from hbcore.api.schema.inventory import DrbdResourceInfo, NodeInventory, ServiceInfo
@@ -22,6 +23,7 @@ from hbtui.views.glyphs import ASCII, Glyphs
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.resources import ADDRESS_KEY, parse_spec
 from screens import group_wizard
+from screens.dialogs.overlap import OverlapDialog
 from screens.dialogs.search import SearchEntry, rank_entries
 from screens.group_wizard import GroupWizard
 from tests.support.config.invalid_configs import BASE, write_config
@@ -72,6 +74,11 @@ async def open_wizard(tui: TuiDriver, key: str) -> GroupWizard:
     await tui.until(lambda: isinstance(tui.app.screen, GroupWizard) and tui.app.focused is not None)
     assert isinstance(tui.app.screen, GroupWizard)
     return tui.app.screen
+
+
+async def wait_for_question(tui: TuiDriver) -> None:
+    await tui.until(lambda: isinstance(tui.app.screen, OverlapDialog) and tui.app.focused is not None)
+    await tui.until(lambda: not tui.app.is_display_pending)
 
 
 @pytest.mark.system
@@ -205,8 +212,33 @@ async def test_agent_form_masks_the_password_and_shows_errors_at_their_fields(
         assert wizard.page is address and list(wizard.form.errors) == ["arg.address"]
         wizard.form.set_values({"arg.address": "192.168.100.101"})
         await tui.press("enter", "ctrl+r")
+        await wait_for_question(tui)
+        await tui.press("enter")
         await tui.shows("monitor_password=****")
         assert "zq" not in tui.text
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("keys", "exclusive"), [(["y", "enter"], "true"), (["tab", "enter"], "false")])
+async def test_review_asks_about_an_unlisted_service(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, keys: list[str], exclusive: str
+) -> None:
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        shutil.copy(tmp_path / "ha.d/resource.d/httpd", tmp_path / "ha.d/resource.d/caddy")
+        wizard = await open_wizard(tui, "a")
+        wizard.draft.resources[0].values[ADDRESS_KEY] = "192.168.100.101/24/eth0"
+        wizard.draft.resources[1:] = [parse_spec("caddy")]
+        wizard.draft.options["name"] = "proxy"
+        await wizard.show_page("policy")
+        await tui.press("ctrl+r")
+        await wait_for_question(tui)
+        await tui.press("escape")
+        await tui.until(lambda: tui.app.screen is wizard and not tui.app.is_display_pending)
+        await tui.press("ctrl+r")
+        await wait_for_question(tui)
+        await tui.press(*keys)
+        request = (await tui.wait_for_preview()).operation.command
+        assert isinstance(request, AddGroup) and request.settings.options["exclusive"] == exclusive
 
 
 @pytest.mark.system

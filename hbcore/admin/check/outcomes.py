@@ -1,4 +1,4 @@
-"""Say what happens to each group if its node loses power, for `hbctl config check` and the preview of a change.
+"""Say what happens to each group if its node loses power, for `hbctl config check`, setup and previews.
 
 This is not a preflight check, because pulse runs those and must not load the engine.
 """
@@ -60,6 +60,12 @@ def list_outcomes(
     if any(steps[group.name].kind == "move" for group in groups):
         outcomes += _check_deadtime(config)
     return outcomes
+
+
+def describe_outcome(config: ClusterConfig, group: GroupDef) -> Problem | None:
+    """Return the outcome for one group without DRBD, or None if a valid configuration gives it no node."""
+    step = forecast_from_config(config).get(group.name)
+    return _describe(config, group, step) if step else None
 
 
 def _describe(config: ClusterConfig, group: GroupDef, step: PlanStep) -> Problem:

@@ -26,7 +26,7 @@ def find_problems(config: ClusterConfig, config_dir: Path, node: str) -> tuple[P
     """Check the units, mount points and disks of `node`, which is this host."""
     findings = ProblemReport("haresources")
     units = map_units(config.groups, AgentPaths(config_dir))
-    for warning in check_units(config.groups, units, plan_gates(config.groups, units)):
+    for warning in check_units(config.groups, units, plan_gates(config.groups, units)).warnings:
         # hbcored installs the gates when it starts, and the preflight checks report a systemd that does not answer.
         if warning.code not in ("alarm-unit-ungated", "alarm-units-unchecked"):
             findings.warning(0, warning.code, node=node, **warning.args)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from hbcore.agents.lookup import ResolvedAgent, find_unit_name
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.services import LINK_DIR, SystemdUnit, list_unbound_helpers, query_units
+from hbcore.host.services import LINK_DIR, SystemdUnit, hides_failure, list_unbound_helpers, query_units
 from hbcore.model.config import GroupDef, Resource
 
 TRIGGER_SUFFIXES = (".timer", ".path", ".socket")
@@ -23,7 +23,10 @@ class ConfiguredAgent(NamedTuple):
 
 
 def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> None:
-    """Add an error to `findings` for each wrapper, unstable alias, ordering cycle, and unsafe trigger or helper."""
+    """Add an error to `findings` for each wrapper, unstable alias, ordering cycle, and unsafe trigger or helper.
+
+    A unit whose failure would go unnoticed gets a warning, except on Pacemaker, which has no health checks.
+    """
     try:
         units = query_units(find_unit_name(item.agent) for item in agents)
         pulled_in = query_units(name for unit in units.values() for name in unit.pulls_in)
@@ -34,6 +37,8 @@ def check_units(agents: Sequence[ConfiguredAgent], findings: ProblemReport) -> N
         unit = units.get(find_unit_name(agent))
         if unit is None:
             continue
+        if group and not unit.is_wrapper and hides_failure(unit, resource):
+            findings.warning(line, "unit-no-status", resource=resource.name, group=group.display_name)
         if unit.instances:
             instances = ", ".join(map(format_unit_spec, unit.instances))
             findings.error(line, "unit-wrapper", resource=resource.name, unit=unit.name, instances=instances)

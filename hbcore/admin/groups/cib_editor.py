@@ -157,6 +157,8 @@ def edit_group(draft: CibDraft, name: str, request: EditGroup) -> str:
 
 def add_resource(draft: CibDraft, request: AddResource) -> str:
     """Add a resource, unless it exists exactly as requested. Return the name that its group then has."""
+    if request.exclusive is not None:
+        raise ControlError("pcmk-option", option="--exclusive")
     params = settings.decode_params(request.params)
     policy = settings.parse_policy(request.policy, is_pacemaker=True)
     refuse_masked([request.resource])

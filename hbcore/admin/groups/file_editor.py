@@ -20,6 +20,7 @@ from hbcore.admin.change.ha_cf_change import decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan
 from hbcore.admin.groups import checks, settings
 from hbcore.admin.groups.checks import CheckChanges, CheckData
+from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
 from hbcore.admin.groups.settings import Member, Policy
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import AgentClass
@@ -27,6 +28,7 @@ from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, AgentPaths, ResolvedAgen
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.constraint import ConstraintInfo
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
+from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.inventory import GroupConfigInfo, ResourceConfigInfo
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec, yaml_edit
@@ -38,7 +40,7 @@ from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax import address
-from hbcore.host.storage.config_versions import LDIRECTORD_CF
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents
 from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret, read_secret
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import (
@@ -79,6 +81,7 @@ class GroupFileEditor:
         self._original = GroupFiles(decode_file(self._before, "haresources"), decode_file(self._before, "hbcore.yaml"))
         self._other_files: dict[str, bytes] = {}
         self._deleted_files: set[str] = set()
+        self._assumed: AssumedExclusivity | None = None
         self.files = self._original
         self.notes: list[ConfigFinding] = []
         self._require_valid_files()
@@ -94,6 +97,21 @@ class GroupFileEditor:
             after["haresources"] = encode_text(files.haresources)
         if files.yaml != self._original.yaml:
             after["hbcore.yaml"] = encode_text(files.yaml)
+        if self._assumed is None:
+            return self._plan_files(after, try_checks=try_checks)
+        question = self._assumed.build_question(after)
+        warning = self._assumed.build_warning(self.list_display_names()[self._assumed.group])
+        try:
+            plan = self._plan_files(after, try_checks=try_checks).add_findings([warning])
+        except ControlError as error:
+            if question is None:
+                raise
+            # The other answer may be accepted, because it does not restart the group.
+            refused = DraftResult(command=self._context.command, refusal=error.message)
+            plan = ChangePlan(refused, lambda on_progress: ApplyResult(refusal=refused.refusal))
+        return replace(plan, preview=replace(plan.preview, overlap=question))
+
+    def _plan_files(self, after: FileContents, *, try_checks: bool) -> ChangePlan:
         errors = unfenced_disks.find_errors(parse_draft(self._before), parse_draft(after))
         old_names = [group.name for group in parse_draft(self._before).groups]
         names = [group.name for group in parse_draft(after).groups]
@@ -242,9 +260,12 @@ class GroupFileEditor:
     def _map_options(self) -> dict[str, GroupOptions]:
         return {options.group: options for options in hbcore_yaml.parse(self.yaml)[0].groups}
 
-    def _will_be_exclusive(self, line: GroupLine, given: GroupSettings) -> bool:
+    def _get_declared_exclusivity(self, line: GroupLine) -> str:
         options = self._map_options().get(line.name) or GroupOptions(line.name)
-        declared = settings.parse_group_options(given.options).get("exclusive", options.get_value("exclusive").word)
+        return options.get_value("exclusive").word
+
+    def _will_be_exclusive(self, line: GroupLine, given: GroupSettings) -> bool:
+        declared = settings.parse_group_options(given.options).get("exclusive", self._get_declared_exclusivity(line))
         if declared:
             return declared == "true"
         is_exclusive, _, _ = classify_group(line.resources)
@@ -477,6 +498,9 @@ class GroupFileEditor:
         words = haresources_edit.list_words(self.files.haresources)[group][1:]
         indexes = {word: n for n, word in enumerate(words)}
         changed = [item for item in changed if item.word in indexes]  # the others were both replaced and dropped
+        if "exclusive" not in given.options:
+            added = [lines[group].resources[indexes[item.word]] for item in changed if item in new]
+            self._assume_exclusivity(group, added)
         is_exclusive = self._will_be_exclusive(lines[group], given)
         policies: dict[int, Policy] = {}
         for item in changed:
@@ -496,6 +520,15 @@ class GroupFileEditor:
         for kind, others in given.constraints.items():
             self._set_constraints(group, kind, others)
         self._set_checks(group, given)
+
+    def _assume_exclusivity(self, group: int, added: Sequence[Resource]) -> None:
+        """Make a group exclusive if nobody has said that its new resources may run twice."""
+        line = self.list_groups()[group]
+        declared = self._get_declared_exclusivity(line)
+        if assumed := find_assumed_exclusivity(group, line.resources, added, declared):
+            self._assumed = assumed
+            if declared:
+                self.files = group_edit.edit(self.files, group, GroupEdit(options={"exclusive": ""}))
 
     def store_spec(
         self, spec: str, previous: StoredResource | None = None, params: Mapping[str, str] | None = None

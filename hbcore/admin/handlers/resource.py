@@ -35,12 +35,12 @@ def plan_add(request: AddResource, context: AdminContext) -> ChangePlan:
     current = group_edit.list_resources(before, group)
     for index, existing in enumerate(current):
         if editor.is_equivalent(existing, request.resource, params):
-            editor.change_resources(group, replaced={index: existing}, policy=policy)
+            editor.change_resources(group, replaced={index: existing}, given=request.group_settings, policy=policy)
             if editor.files != before or not is_in_position(index, after, members):
                 raise ControlError("resource-exists", resource=members[index].name, group=request.group)
             return editor.plan()
     new = editor.store_spec(request.resource, None, params)
-    editor.change_resources(group, added=[(after, new)], policy=policy)
+    editor.change_resources(group, added=[(after, new)], given=request.group_settings, policy=policy)
     # Report the names from before the change: they are the ones to use instead of making it.
     instances = [member.name for member, item in zip(members, current, strict=True) if item.agent == new.agent]
     if instances and new.agent not in ADDRESS_KINDS and not looks_like_ipv6(new.word):

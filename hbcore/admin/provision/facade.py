@@ -38,7 +38,7 @@ from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.fence import AddFenceDevice
 from hbcore.api.requests.nodes import AddNode, ReplaceNode
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, OverlapQuestion
 
 __all__ = [
     "CheckState",
@@ -64,6 +64,7 @@ class CheckedPlan(Struct, frozen=True):
         networks: The IPv4 subnets that they share.
         is_resumed: A host already has the requested cluster's configuration.
         holders: After an import, the nodes on which keepalived has virtual IPs.
+        overlap: That of the plan, even if a check failed.
     """
 
     checklist: Checklist
@@ -72,6 +73,7 @@ class CheckedPlan(Struct, frozen=True):
     networks: Sequence[str] = ()
     is_resumed: bool = False
     holders: Sequence[str] = ()
+    overlap: OverlapQuestion | None = None
 
 
 def select_local_daemon(target: str) -> str:
@@ -140,6 +142,7 @@ class ProvisionSession:
                 services=sorted(set.intersection(*(set(host.survey.services) for host in servers))),
                 networks=[subnet.network for subnet in list_common_networks(servers)],
                 is_resumed=not options.overwrite and any("ha.cf" in host.files for host in hosts),
+                overlap=plan.overlap,
             )
 
         return await self._call(lambda: self._check_access([*options.servers, *options.witnesses], build))

@@ -22,7 +22,7 @@ from hbcore.api.requests.config_files import InstallFiles
 from hbcore.api.requests.host import InstallService, StartDaemon
 from hbcore.api.requests.provision import ReadStatus
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import DraftResult
+from hbcore.api.schema.changes import DraftResult, OverlapQuestion
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.load import CONFIG_FILES, parse_draft
 from hbcore.host.storage.config_versions import FileContents
@@ -76,7 +76,9 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
         files: The lines to show of each configuration file that is written.
         verify: Waits, after the steps, until the result works. It takes a progress callback and a timeout in seconds,
             and raises ControlError if that does not happen.
-        summary: Where the keys come from, where the services run now, and which copies are kept.
+        summary: Where the keys come from, where the services run now, which copies are kept, and what a power loss
+            would do.
+        overlap: What to ask the user about a new group. The plan assumes "no".
     """
 
     nodes: list[str]
@@ -85,6 +87,7 @@ class ProvisionPlan(Struct, frozen=True, kw_only=True):
     files: dict[str, list[str]]
     verify: Callable[[ProgressCallback, float], ProvisionOutcome]
     summary: list[Message] = []
+    overlap: OverlapQuestion | None = None
 
     @property
     def has_errors(self) -> bool:

@@ -7,7 +7,7 @@ configuration is replaced only on request, and never while hbcored is running wi
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from ipaddress import ip_network
@@ -16,9 +16,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin.channel import ChannelFactory
+from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
+from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
 from hbcore.admin.provision import plan
 from hbcore.admin.provision.hosts import (
     Host,
@@ -38,7 +40,7 @@ from hbcore.api.requests.provision import HostSubnet
 from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
-from hbcore.config.load import HBCORE_YAML, parse_draft
+from hbcore.config.load import HBCORE_YAML, parse_draft, parse_valid
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import VERSIONED_FILES, FileContents
@@ -57,6 +59,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
         address: The virtual IP, in haresources syntax.
         services: The group's other resources. A bare name may also be that of a systemd service.
         name: The group's display name.
+        exclusive: The group's `exclusive`: "true" or "false".
         interfaces: The first server's interfaces for heartbeats.
         ping: The address of the ping node.
         profile: The timing profile.
@@ -69,6 +72,7 @@ class SetupOptions(Struct, frozen=True, kw_only=True):
     address: str = ""
     services: tuple[str, ...] = ()
     name: str = ""
+    exclusive: str = ""
     interfaces: tuple[str, ...] = ()
     ping: str = ""
     profile: str = ""
@@ -104,6 +108,11 @@ def plan_setup(
     on_progress(make_message("setup-checking"))
     findings = check_hosts(hosts, drafts)
     findings += _warn_of_former_peers(hosts, newcomers)
+    overlap = None
+    if source in newcomers and (assumed := _find_assumed_exclusivity(options, files)):
+        overlap = assumed.build_question(files)
+        warning = assumed.build_warning(parse_draft(files).groups[0].display_name)
+        findings.append(DoctorFinding(source.node, Severity.WARNING, warning.code, "", text=warning.text))
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
     if not plan.has_errors(findings):
@@ -127,11 +136,14 @@ def plan_setup(
         # The owners first, because a daemon that is alone for too long starts the groups itself.
         for host in sorted(hosts, key=lambda host: host.node not in services.owners.values()):
             steps += plan.plan_start(host)
+        if steps:
+            summary += _list_outcomes(files, services.owners)
     return ProvisionPlan(
         nodes=[host.node for host in hosts],
         findings=findings,
         steps=steps,
         summary=summary,
+        overlap=overlap,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
         verify=partial(_verify, hosts, parse_draft(files), options),
     )
@@ -140,8 +152,10 @@ def plan_setup(
 def _check_options(options: SetupOptions) -> None:
     if len(options.servers) < 2:
         raise ControlError("setup-too-few")
-    if not options.address and not options.services and (options.name or options.test_failover):
-        raise ControlError("setup-no-group", option="--name" if options.name else "--test-failover")
+    group_options = {"--name": options.name, "--exclusive": options.exclusive, "--test-failover": options.test_failover}
+    for option, value in group_options.items():
+        if value and not options.address and not options.services:
+            raise ControlError("setup-no-group", option=option)
     if options.address:
         parse_address(options.address)
     if options.ping:
@@ -155,6 +169,23 @@ def advise_on_profile(options: SetupOptions, hosts: Sequence[Host]) -> list[Mess
     if options.profile or not virtual:
         return []
     return [make_message("setup-virtual-machines", nodes=", ".join(virtual))]
+
+
+def _find_assumed_exclusivity(options: SetupOptions, files: FileContents) -> AssumedExclusivity | None:
+    """Return what setup must assume about the group of a configuration that it has generated."""
+    groups = parse_draft(files).groups
+    if options.exclusive or not groups:
+        return None
+    return find_assumed_exclusivity(0, groups[0].resources, groups[0].resources)
+
+
+def _list_outcomes(files: FileContents, owners: Mapping[str, str]) -> Iterator[Message]:
+    """Yield what a power loss would do to each group. This host need not be a node, so it is not examined."""
+    if (config := parse_valid(files)) is None:
+        return
+    for outcome in list_outcomes(config, check_host=False, locations=owners):
+        text = coded("setup-outcome", outcome=coded(outcome.code, **dict(outcome.args)))
+        yield Message(code=outcome.code, text=text)
 
 
 def _list_settings(data: bytes) -> list[str]:
@@ -202,6 +233,7 @@ def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOption
         services=services,
         name=options.name or _derive_group_name(services),
         profile=options.profile,
+        exclusive=options.exclusive,
     )
 
 
@@ -248,6 +280,7 @@ def _is_as_requested(existing: FileContents, generated: FileContents, options: S
     return (
         (set(config.nodes), set(config.witnesses)) == (set(wanted.nodes), set(wanted.witnesses))
         and (not wanted.groups or (group is not None and options.name in ("", group.title)))
+        and (group is None or options.exclusive in ("", str(group.exclusive).lower()))
         and (not options.interfaces or {k.target for k in wanted.links} <= {k.target for k in config.links})
         and options.ping in ("", *config.pings)
         and options.profile in ("", profile or "standard")

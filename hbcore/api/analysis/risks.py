@@ -37,6 +37,7 @@ RISK_BY_GAP = {
     "H8-allowed": "stale-data",
     "unfenced": UNFENCED_NODE,
     "no-status": "no-status",
+    "no-process": "no-status",
     "blind": "unanswered-probes",
     "suspended": "ping-unreachable",
     "pcmk-gap-disabled": "fencing-disabled",

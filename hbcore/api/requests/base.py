@@ -56,6 +56,10 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
         """Return the equivalent command line, quoted and with secrets masked, for display and history."""
         return shlex.join(["hbctl", *self.COMMAND.split(), *map(mask_secrets, self.list_arguments())])
 
+    def with_exclusive(self, value: str) -> ChangeRequest:
+        """Return this request with the answer to its `DraftResult.overlap`. Only one that adds resources gets that."""
+        raise NotImplementedError
+
     def list_arguments(self) -> Iterator[str]:
         """Yield the words that follow `COMMAND`, leaving out the fields that have their default value."""
         return self._format_struct(self, self.ARGUMENTS)

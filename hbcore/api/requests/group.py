@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from hbcore.api.requests.base import ChangeRequest, OptionSet
 
@@ -59,6 +60,9 @@ class GroupSettings(OptionSet, frozen=True, kw_only=True):
         given = {"starts-after": self.starts_after, "runs-with": self.runs_with, "prefers-apart": self.prefers_apart}
         return {kind: others for kind, others in given.items() if others is not None}
 
+    def with_exclusive(self, value: str) -> GroupSettings:
+        return replace(self, options={**self.options, "exclusive": value})
+
 
 class AddGroup(ChangeRequest, frozen=True, kw_only=True):
     """Add a group and start it.
@@ -77,6 +81,9 @@ class AddGroup(ChangeRequest, frozen=True, kw_only=True):
     settings: GroupSettings = GroupSettings()
     servers: WordList = []
     force: bool = False
+
+    def with_exclusive(self, value: str) -> ChangeRequest:
+        return replace(self, settings=self.settings.with_exclusive(value))
 
 
 class ResourceAddition(OptionSet, frozen=True, kw_only=True):
@@ -115,6 +122,9 @@ class EditGroup(ChangeRequest, frozen=True, kw_only=True):
     set: PairList = []
     start_order: WordList = []
     force: bool = False
+
+    def with_exclusive(self, value: str) -> ChangeRequest:
+        return replace(self, settings=self.settings.with_exclusive(value))
 
     def format_field(self, name: str, value: Any) -> Iterator[str]:
         return super().format_field("add" if name == "resource" else name, value)

@@ -9,9 +9,10 @@ from collections.abc import Iterator, Mapping
 from typing import Annotated, Any
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from hbcore.api.requests.base import ChangeRequest, OptionSet
-from hbcore.api.requests.group import WordList
+from hbcore.api.requests.group import GroupSettings, WordList
 from hbcore.redact import mask_parameter
 
 META_PREFIX = "meta."  # of the keys in a resource's policy that are meta attributes of Pacemaker
@@ -67,6 +68,7 @@ class AddResource(ChangeRequest, frozen=True, kw_only=True):
         params: Further parameters, by name.
         after: As in `ResourceAddition.after`.
         policy: Its policy. Timeouts default to those that its agent recommends.
+        exclusive: The option "exclusive" of its group, as in `GroupSettings.options` (hbcored only).
     """
 
     COMMAND = "resource add"
@@ -77,6 +79,14 @@ class AddResource(ChangeRequest, frozen=True, kw_only=True):
     params: ParameterValues = {}
     after: str | None = None
     policy: PolicySettings = PolicySettings()
+    exclusive: Annotated[str, Meta(max_length=64)] | None = None
+
+    @property
+    def group_settings(self) -> GroupSettings:
+        return GroupSettings() if self.exclusive is None else GroupSettings(options={"exclusive": self.exclusive})
+
+    def with_exclusive(self, value: str) -> ChangeRequest:
+        return replace(self, exclusive=value)
 
     def format_field(self, name: str, value: Any) -> Iterator[str]:
         return _format_params(value) if name == "params" else super().format_field(name, value)

@@ -56,6 +56,25 @@ class SettingChange(ApiStruct, frozen=True, kw_only=True):
     new: str
 
 
+class OverlapQuestion(ApiStruct, frozen=True, kw_only=True):
+    """The question whether two copies of a new service may run at once for a moment.
+
+    The preview that has it assumes "no". To answer, repeat the request with the group's option "exclusive": "false" for
+    yes, or "true" for no.
+
+    Attributes:
+        question: The question, which names the services.
+        advice: How to decide.
+        if_yes: What a power loss would do to the group after "yes".
+        if_no: The same after "no".
+    """
+
+    question: Message
+    advice: Message
+    if_yes: Message
+    if_no: Message
+
+
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
     """A preview of what a configuration change would do.
 
@@ -75,6 +94,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         display_names: The display name of each group, by its ID.
         assumption: What a change on this node only takes for granted about the others; otherwise null. A client must
             have the operator confirm it before "apply".
+        overlap: What a client should ask its user first, even if the preview has a refusal or errors; otherwise null.
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
 
@@ -92,6 +112,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
     assumption: Message | None = None
+    overlap: OverlapQuestion | None = None
     details: dict[str, Any] = {}
 
     @property

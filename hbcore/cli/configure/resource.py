@@ -52,10 +52,18 @@ def _build_policy(meta: Sequence[str], **policy: str | None) -> PolicySettings:
 @argument("resource", help="help-group-resource")
 @argument("params", metavar="[NAME=VALUE]...", nargs=-1, help="help-resource-params")
 @option("--after", metavar="RESOURCE", help="help-resource-after")
+@option("--exclusive", metavar="true|false", help="help-group-exclusive")
 @_policy_options
 @edit_options
 def add(
-    invocation: Invocation, group: str, resource: str, params: Sequence[str], after: str | None, **policy: Any
+    invocation: Invocation,
+    *,
+    group: str,
+    resource: str,
+    params: Sequence[str],
+    after: str | None,
+    exclusive: str | None,
+    **policy: Any,
 ) -> int:
     request = AddResource(
         group=group,
@@ -63,6 +71,7 @@ def add(
         params=parse_params(params),
         after=after,
         policy=_build_policy(**policy),
+        exclusive=exclusive,
     )
     return run_change(invocation, request)
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
-from functools import partial
+from contextlib import ExitStack, nullcontext
+from functools import cache, partial
 from typing import Any
 
 import click
+from msgspec.structs import replace
 
 from hbcore.cli.command import Invocation, action_options, argument, command, option
 from hbcore.messages import format_message
@@ -18,6 +19,7 @@ from hbcore.model.timing import PROFILES
 @option("--address", metavar="IP[/MASK[/DEVICE]]", default="", help="help-setup-address")
 @option("--service", "services", metavar="SERVICE", multiple=True, help="help-setup-service")
 @option("--name", metavar="NAME", default="", help="help-setup-name")
+@option("--exclusive", type=click.Choice(("true", "false")), help="help-setup-exclusive")
 @option("--witness", "witnesses", metavar="[USER@]NODE", multiple=True, help="help-setup-witness")
 @option("--interface", "interfaces", metavar="DEVICE", multiple=True, help="help-setup-interface")
 @option("--ping", metavar="IP", default="", help="help-init-ping")
@@ -25,16 +27,26 @@ from hbcore.model.timing import PROFILES
 @option("--test-failover", is_flag=True, help="help-setup-test-failover")
 @option("--overwrite", is_flag=True, help="help-setup-overwrite")
 @action_options
-def setup(invocation: Invocation, profile: str | None, **settings: Any) -> int:
+def setup(invocation: Invocation, profile: str | None, exclusive: str | None, **settings: Any) -> int:
+    from hbcore.admin.channel import AdminChannel
     from hbcore.admin.provision.setup import SetupOptions, plan_setup
+    from hbcore.cli.changes import ask_exclusive
     from hbcore.cli.configure.provision import open_host, report_progress, run_plan
 
-    options = SetupOptions(profile=profile or "", **settings)
+    options = SetupOptions(profile=profile or "", exclusive=exclusive or "", **settings)
     if invocation.socket:
         raise click.UsageError(format_message("setup-no-socket"))
     if options.test_failover and not invocation.wait:
         raise click.UsageError(format_message("setup-test-needs-wait"))
     with ExitStack() as channels:
-        plan = plan_setup(options, partial(open_host, invocation), channels, partial(report_progress, invocation))
+
+        @cache  # an answer needs a second plan, but no second login
+        def connect(host: str) -> nullcontext[AdminChannel]:
+            return nullcontext(channels.enter_context(open_host(invocation, host)))
+
+        on_progress = partial(report_progress, invocation)
+        plan = plan_setup(options, connect, channels, on_progress)
+        if answer := ask_exclusive(invocation, plan.overlap):
+            plan = plan_setup(replace(options, exclusive=answer), connect, channels, on_progress)
         announced = (format_message("setup-then-test"),) if options.test_failover else ()
         return run_plan(invocation, plan, announced=announced)

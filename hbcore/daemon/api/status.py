@@ -323,6 +323,8 @@ def _build_ping(state: EngineState, name: str, now_ns: int) -> PingNodeStatus:
 
 def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Protection:
     gaps = find_protection_gaps(state, group, inputs.key_bits, now_ns)
+    if group.name in inputs.unmonitored_groups:  # only systemd knows this, not the engine
+        gaps.append(("no-process", ()))
     messages = [Message(code=code, text=coded(f"gap-{code}", **dict(args))) for code, args in gaps]
     return Protection(level=protection_level(gaps, group, uses_majority=state.uses_majority), gaps=messages)
 

@@ -63,6 +63,7 @@ class StatusInputs(Struct):
     differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
     unit_warnings: list[UnitWarning] = field(default_factory=list)
+    unmonitored_groups: frozenset[str] = frozenset()  # UnitReport.unmonitored_groups
     alert_failures: Sequence[DeliveryFailure] = ()  # AlertDispatcher.failures
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices

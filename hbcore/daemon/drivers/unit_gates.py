@@ -34,10 +34,12 @@ class UnitGateDriver:
 
     Attributes:
         warnings: The problems with the units and their gates, as of the last poll.
+        unmonitored_groups: See `UnitReport`.
     """
 
     def __init__(self, state: EngineState, paths: AgentPaths, runtime_dir: Path) -> None:
         self.warnings: list[UnitWarning] = []
+        self.unmonitored_groups: frozenset[str] = frozenset()
         self._state = state
         self._paths = paths
         self._owns_gates = has_systemd() and runtime_dir.resolve() == unit_gates.PERMIT_DIR.parent
@@ -90,7 +92,9 @@ class UnitGateDriver:
         if self._changed.is_set():
             return
         self._installed.set()
-        self.warnings = warnings + await asyncio.to_thread(check_units, definitions, self._units, gates)
+        report = await asyncio.to_thread(check_units, definitions, self._units, gates)
+        self.warnings = warnings + report.warnings
+        self.unmonitored_groups = report.unmonitored_groups
 
     async def _install(self, gates: Mapping[str, UnitGate]) -> list[UnitWarning]:
         try:

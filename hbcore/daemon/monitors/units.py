@@ -1,4 +1,4 @@
-"""Detect units that systemd cannot start, and those of exclusive groups that it could start unasked."""
+"""Detect units that systemd cannot start, could start unasked, or would report as active after a failure."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from hbcore.host.services import SystemdUnit, list_unbound_helpers, query_units
+from hbcore.host.services import SystemdUnit, hides_failure, list_unbound_helpers, query_units
 from hbcore.host.unit_gates import UnitGate, is_gate_loaded
 from hbcore.model.config import GroupDef, Resource
 
@@ -23,21 +23,34 @@ class UnitWarning(Struct, frozen=True):
     args: dict[str, str]
 
 
-def check_units(
-    groups: Sequence[GroupDef], names: Mapping[Resource, str], gates: Mapping[str, UnitGate]
-) -> list[UnitWarning]:
+class UnitReport(Struct, frozen=True):
+    """The result of `check_units`.
+
+    Attributes:
+        warnings: The alarms.
+        unmonitored_groups: The IDs of the groups with a unit whose failure would go unnoticed.
+    """
+
+    warnings: list[UnitWarning]
+    unmonitored_groups: frozenset[str] = frozenset()
+
+
+def check_units(groups: Sequence[GroupDef], names: Mapping[Resource, str], gates: Mapping[str, UnitGate]) -> UnitReport:
     """Ask systemd about the units in `names`, a result of `map_units`. This blocks while systemd reloads."""
     try:
         units = _query_with_retry(list(names.values()))
         pulled_in = _query_with_retry([name for unit in units.values() for name in unit.pulls_in])
     except OSError as error:
-        return [UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})]
+        return UnitReport([UnitWarning("alarm-units-unchecked", "systemd", {"reason": error.strerror or "-"})])
     warnings = {}
+    unmonitored_groups = set()
     for group in groups:
         managed = {unit.name for unit in units.values()} | {member.kind for member in group.disabled}
         for resource in group.resources:
             name = names.get(resource, "")
             if unit := units.get(name):
+                if hides_failure(unit, resource):
+                    unmonitored_groups.add(group.name)
                 is_exclusive = group.exclusive and not resource.policy.per_node
                 found = list(_check_unit(unit, gates.get(name), group.display_name, is_exclusive))
                 if is_exclusive:
@@ -45,7 +58,7 @@ def check_units(
                         found.append(UnitWarning("alarm-unit-helper", helper, {"unit": unit.name, "helper": helper}))
                 for warning in found:
                     warnings[warning.code, warning.subject] = warning
-    return list(warnings.values())
+    return UnitReport(list(warnings.values()), frozenset(unmonitored_groups))
 
 
 def _query_with_retry(names: Sequence[str]) -> dict[str, SystemdUnit]:

@@ -149,6 +149,16 @@ MESSAGES: dict[str, str] = {
     "check-no-target": "Specify what to check, with one of: {options}.",
     "check-ambiguous": "{group} has several checks: select one of {known} with --name.",
     "check-not-in-group": "The checks of {group} are: {known}.",
+    "overlap-question": "Can two copies of {resources} safely run at once, on two nodes, for a moment?",
+    "overlap-advice": "That is safe for a service that keeps no data, such as a proxy or a DNS cache. It is not for a "
+    "database or a queue. If in doubt, answer no.",
+    "overlap-if-no": "No: {outcome}.",
+    "overlap-if-yes": "Yes: {outcome}.",
+    "overlap-prompt": "Allow two copies for a moment? [y/N]",
+    "tui-overlap-title": "Two copies at once?",
+    "overlap-assumed": "two copies of {resources} are assumed to be unsafe, so {group} is exclusive and fails over "
+    "slowly or not at all without fencing. Choose with `--exclusive true|false`, now or in `hbctl group edit {group}`",
+    "overlap-storage": "{group} becomes exclusive, because its `exclusive: false` was set without {resources}",
     "review-fenced": "{group} is exclusive and fenced",
     "review-unfenced": "{group} is exclusive, but not fenced: there is no fence device for {nodes}",
     "review-fencing-enabled": "{group} is exclusive, and fencing is enabled",

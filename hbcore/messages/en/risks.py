@@ -15,7 +15,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-weak-key": "weak key",
     "risk-title-stale-data": "DRBD may serve stale data",
     "risk-title-unfenced-node": "node without a fence device",
-    "risk-title-no-status": "script without a status",
+    "risk-title-no-status": "script or unit without a status",
     "risk-title-unanswered-probes": "unanswered address probes",
     "risk-title-ping-unreachable": "ping node unreachable",
     "risk-title-fencing-disabled": "fencing disabled",
@@ -35,7 +35,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
     "configuration. Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
-    "risk-fix-no-status": "give the script a status action, then run `hbctl resource edit RESOURCE --has-status true`",
+    "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE`. Give a script a status "
+    "action, then run `hbctl resource edit RESOURCE --has-status true`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
     "risk-fix-fencing-stopped": "find the cause with `hbctl status`",
     "risk-add-stonith": "add a fence device with `{command}`",

@@ -15,6 +15,9 @@ MESSAGES: dict[str, str] = {
     "help-setup-service": "A service to run with the virtual IP: a systemd unit, a script or an OCF agent. It must be "
     "installed on all nodes. May be repeated, in start order.",
     "help-setup-name": "The name of the group (default: that of the last service).",
+    "help-setup-exclusive": "false if two copies of the services may run at once for a moment, which allows a fast "
+    "failover without fencing. If that is not known, setup asks; in a script, it assumes true.",
+    "setup-outcome": "Failover: {outcome}.",
     "help-setup-witness": "An additional node that only votes, giving two nodes a tiebreaker for quorum.",
     "help-setup-interface": "The first node's interface for heartbeats (default: that of the virtual IP or of the "
     "gateway). Repeat it for redundant links.",

@@ -45,6 +45,7 @@ def test_setup_serves_a_page_and_then_changes_nothing(admin: Workstation) -> Non
     servers = [admin.add_server(), admin.add_server("ens3")]
     report = admin.run_json(*SETUP, "--yes")
     assert report["changed"] and admin.network.fetch_page() == "node1"
+    assert "power-loss-timed" in [message["code"] for message in report["summary"]]
     configs = [read_config(server) for server in servers]
     assert configs[0]["authkeys"].split()[-1].decode() not in json.dumps(report)
     for server in servers:
@@ -80,6 +81,26 @@ def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin:
     assert servers[1].run("systemctl is-active apache2", check=False) == "inactive\n"
     servers[0].power_off()
     until(lambda: admin.network.fetch_page() == "node2", 120)
+
+
+@pytest.mark.slow
+def test_setup_asks_about_an_unlisted_service_and_a_script_gets_a_warning(admin: Workstation) -> None:
+    servers = [admin.add_server(), admin.add_server()]
+    for server in servers:
+        server.path("/etc/systemd/system/cache.service").write_text("[Service]\nExecStart=sleep infinity\n")
+    setup = ("cluster", "setup", "node1", "node2", "--address", VIP, "--service", "cache", "--profile", "vm")
+
+    def list_codes(*options: str) -> set[str]:
+        report = admin.run_json(*setup, "--dry-run", *options)
+        return {item["code"] for item in (*report["summary"], *report["findings"].get("node1", ()))}
+
+    assert {"overlap-assumed", "power-loss-unfenced"} <= list_codes()
+    assert {"overlap-assumed", "power-loss-timed"} & list_codes("--exclusive", "false") == {"power-loss-timed"}
+    admin.answer_questions(setup, ["y", "y"])
+    assert not servers[1].status()["groups"][0]["exclusive"]
+    admin.answer_questions(setup, [])
+    assert admin.run_json(*setup, "--exclusive", "true", code=1)["error"]["code"] == "setup-other-cluster-running"
+    admin.answer_questions(("--host", "node2", "resource", "add", "cache", "systemd:apache-htcacheclean"), ["", "n"], 1)
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 
 import pytest
@@ -118,6 +119,26 @@ def test_helper_process_of_an_exclusive_group_is_killed_unless_its_unit_forbids_
     node2.run("touch /run/bad; pkill -KILL -xf 'sleep 999'")
     until(lambda: '"blocked"' in node2.run("hbctl status --json", check=False), 90, 2)
     node2.run("pgrep -xf 'sleep 999'")
+
+
+def test_unit_without_a_process_is_a_risk_until_it_has_a_health_check(servers: list[Container]) -> None:
+    node1, _ = servers
+
+    def list_affected(server: Container) -> list[str]:
+        risks = json.loads(server.run("hbctl risk list --json"))
+        return [group for risk in risks if risk["name"] == "no-status" for group in risk["subjects"]]
+
+    def has_warning(command: str) -> bool:
+        return '"unit-no-status"' in node1.run(f"hbctl {command} --json")
+
+    for server in servers:
+        server.path("/usr/lib/systemd/system/detached.service").write_text(DETACHED_UNIT)
+    assert not has_warning("group add systemd:db systemd:legacy --name other --yes")
+    assert has_warning(f"group add {VIP} systemd:detached --name main --yes") and has_warning("config check")
+    until(lambda: all(list_affected(server) == ["main"] for server in servers), 30, 1)
+    node1.run("hbctl resource check detached --group main --run 'test -e /run/detached' --yes")
+    until(lambda: not any(map(list_affected, servers)), 30, 1)
+    assert not has_warning("config check")
 
 
 def test_masked_unit_does_not_run_on_two_nodes(servers: list[Container]) -> None:

@@ -135,12 +135,12 @@ class Network:
         subprocess.run([*_enter_network(pid), "sh", "-ec", f"{script}; ip route add default via {NET}.254"], check=True)
         return port
 
-    def create_socket(self) -> socket.socket:
-        """Return a TCP socket in the bridge's namespace."""
+    def create_socket(self, kind: int = socket.SOCK_STREAM) -> socket.socket:
+        """Return an IPv4 socket in the bridge's namespace."""
         pidfd = os.pidfd_open(self._pid)
         try:
             with ThreadPoolExecutor(1, initializer=syscalls.setns, initargs=(pidfd, syscalls.NEWNET)) as thread:
-                return thread.submit(socket.socket).result()
+                return thread.submit(socket.socket, socket.AF_INET, kind).result()
         finally:
             os.close(pidfd)
 

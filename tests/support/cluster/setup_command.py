@@ -13,11 +13,11 @@ from tests.support.cluster.queries import write_file
 from tests.support.paths import ROOT
 
 
-def read_readme_options() -> list[str]:
-    """Return the options of the README's command. Lab nodes have no systemd, so the lab's httpd replaces apache2."""
+def read_readme_options(service: str = "httpd") -> list[str]:
+    """Return the options of the README's command for another service. Lab nodes have no systemd, hence the default."""
     lines = (ROOT / "README.md").read_text().splitlines()
     (command,) = (line for line in lines if line.startswith("    hbctl cluster setup "))
-    return shlex.split(command[command.index("--") :].replace("apache2", "httpd"))
+    return shlex.split(command[command.index("--") :].replace("apache2", service))
 
 
 def run_setup(c: Cluster, *options: str) -> None:

@@ -7,13 +7,14 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.support.cluster.containers import HOST_ROOT, NET, NUMBERS, Container, Network, create_network
+from tests.support.processes.questions import answer_questions
 
 NEEDS_SERVERS = [
     pytest.mark.needs("/lib/systemd/systemd", "dbus-daemon", "sshd", "ssh-keygen", "apache2", "nft"),
@@ -74,6 +75,13 @@ class Workstation:
         print("$ hbctl", *arguments, f"\n{output}")
         assert process.returncode == code, f"exit code {process.returncode}: {output}"
         return output
+
+    def answer_questions(self, arguments: Sequence[str], answers: Sequence[str], code: int = 0) -> None:
+        """Run hbctl in a terminal, where it must ask exactly one yes-or-no question for each answer."""
+        argv = [*self.network.prefix, sys.executable, "-m", "hbcore.cli.hbctl", *arguments]
+        dialog = answer_questions(argv, answers, self.environment)
+        print("$ hbctl", *arguments, f"\n{dialog.screen}")
+        assert dialog.code == code, dialog.screen
 
     def run_json(self, *arguments: str, code: int = 0) -> Any:
         return json.loads(self.run(*arguments, "--json", code=code))

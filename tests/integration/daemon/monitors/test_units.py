@@ -21,4 +21,4 @@ def test_alarm_needs_two_failures_of_systemctl(
     monkeypatch.setattr("hbcore.host.services.has_systemd", lambda: True)
     monkeypatch.setattr(units, "RETRY_DELAY_S", 0)
     names = {Resource("db", "systemd", "db.service", ()): "db.service"}
-    assert [warning.code for warning in units.check_units([], names, {})] == codes
+    assert [warning.code for warning in units.check_units([], names, {}).warnings] == codes

@@ -10,9 +10,12 @@ from typing import Any
 from unittest import mock
 
 from hbcore.api.client.public import UnknownHostKey
+from hbcore.api.errors import make_message
+from hbcore.api.schema.changes import OverlapQuestion
 from hbtui.demo import Demo, DemoClientStats, DemoLabState, DemoNodeState
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.loading import LoadingDialog
+from screens.dialogs.overlap import OverlapDialog
 from screens.dialogs.split_brain import SplitBrainDialog
 from screens.group_wizard import GroupWizard
 from screens.setup.flow import Flow, FormStep
@@ -25,6 +28,15 @@ from tests.support.tui.split_brain import build_comparison
 
 HOST_KEY = UnknownHostKey("node2", 22, "ssh-ed25519", "SHA256:uNiVztksCsDhcc0u9e8BujQXVUpKZIDTMczCvj3tD2s", "node2")
 FLOW_VALUES = {"nodes": "root@node1 root@node2", "host": "root@node4", "address": "192.168.100.100"}
+
+
+def build_overlap_question() -> OverlapQuestion:
+    return OverlapQuestion(
+        question=make_message("overlap-question", resources="caddy"),
+        advice=make_message("overlap-advice"),
+        if_yes=make_message("power-loss-timed", node="node1", to="node2", group="web", delay="600ms"),
+        if_no=make_message("power-loss-confirm", node="node1", group="web"),
+    )
 
 
 async def visit_tabs(tui: Recorder) -> None:
@@ -84,6 +96,8 @@ async def visit_commands(tui: Recorder) -> None:
     await tui.press("escape")
     await tui.call(tui.app.push_screen, HostKeyDialog(HOST_KEY))
     await tui.capture_dialog("host key")
+    await tui.call(tui.app.push_screen, OverlapDialog(build_overlap_question()))
+    await tui.capture_dialog("two copies")
     await tui.call(tui.app.push_screen, SplitBrainDialog(build_comparison("db", *NODES[:2])))
     await tui.capture_dialog("DRBD split brain")
 

@@ -1,0 +1,53 @@
+"""Run a program in a pseudo-terminal, and answer its yes-or-no questions."""
+
+from __future__ import annotations
+
+import os
+import pty
+import select
+import subprocess
+import time
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+PROMPT = "[y/N]"
+TIMEOUT_S = 300.0
+
+
+class Dialog(NamedTuple):
+    """The exit code of a program, and everything that its terminal has shown."""
+
+    code: int
+    screen: str
+
+
+def answer_questions(argv: Sequence[str], answers: Sequence[str], env: Mapping[str, str] | None = None) -> Dialog:
+    """Type each answer after the next prompt. Raises AssertionError unless there are as many prompts as answers."""
+    leader, follower = pty.openpty()
+    environment = {**os.environ, **(env or {})}
+    output = b""
+    answered = 0
+    deadline = time.monotonic() + TIMEOUT_S
+    with subprocess.Popen(argv, env=environment, stdin=follower, stdout=follower, stderr=follower) as process:
+        os.close(follower)
+        try:
+            while data := _read(leader, deadline):
+                output += data
+                if output.count(PROMPT.encode()) > answered:
+                    assert answered < len(answers), f"unexpected question: {output.decode()}"
+                    os.write(leader, f"{answers[answered]}\n".encode())
+                    answered += 1
+            code = process.wait(TIMEOUT_S)
+        finally:
+            process.kill()
+            os.close(leader)
+    assert answered == len(answers), f"missing question: {output.decode()}"
+    return Dialog(code, output.decode())
+
+
+def _read(leader: int, deadline: float) -> bytes:
+    assert select.select([leader], [], [], max(0.0, deadline - time.monotonic()))[0], "the program hangs"
+    try:
+        return os.read(leader, 4096)
+    except OSError:  # EIO: the other end is closed
+        return b""
