@@ -21,6 +21,7 @@ from hbcore.api.analysis.risks import (
     list_risks,
 )
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, find_joint_acknowledgment, format_acknowledgment
+from hbcore.api.analysis.standbys import can_test_failover, describe_last_served, list_standbys
 from hbcore.api.analysis.summary import (
     count_links,
     format_applying,
@@ -61,7 +62,9 @@ from hbcore.cli.render import (
 )
 from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import format_duration, format_iso_datetime, format_time
+from hbcore.messages.time_format import format_date, format_duration, format_iso_datetime, format_time
+
+MAX_LISTED_STANDBYS = 4  # in a line of the summary
 
 # -- Summary -----------------------------------------------------------------------------------------------------------
 
@@ -92,7 +95,7 @@ def format_status(
     groups = format_groups(status, status.groups, colorize)
     nodes = format_nodes(status, status.nodes, colorize)
     replicas = ["", *format_replicas(status, status.replicas, colorize)] if status.replicas else []
-    return [*lines, "", *groups, "", *nodes, *replicas, *_summarize_risks(status)]
+    return [*lines, "", *groups, "", *nodes, *replicas, *_summarize_standbys(status), *_summarize_risks(status)]
 
 
 def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
@@ -177,6 +180,34 @@ def _format_alarms(status: ClusterStatus, alarms: Iterable[Alarm], colorize: Col
         for alarm in alarms
     ]
     return format_table(rows, colorize)
+
+
+def _summarize_standbys(status: ClusterStatus) -> list[str]:
+    """Return when the standbys last ran their groups, the oldest date first, and which ones are untested."""
+    standbys = sorted(list_standbys(status), key=lambda standby: standby[1].at or 0)
+    ran = []
+    untested = []
+    for group, record in standbys:
+        args = {"group": group.display_name, "node": record.node}
+        if record.at is None:
+            untested.append(format_message("show-standby-untested", **args))
+        else:
+            ran.append(format_message("show-standby-ran", date=format_date(record.at), **args))
+    lines = []
+    if ran:
+        lines.append(format_message("show-standbys-ran", standbys=_join_standbys(ran)))
+    if untested:
+        lines.append(format_message("show-standbys-untested", standbys=_join_standbys(untested)))
+    if testable := [group for group, record in standbys if record.at is None and can_test_failover(group)]:
+        lines.append(format_message("show-offer-test", group=testable[0].display_name))
+    return ["", *lines] if lines else []
+
+
+def _join_standbys(standbys: Sequence[str]) -> str:
+    listed = list(standbys[:MAX_LISTED_STANDBYS])
+    if omitted := len(standbys) - len(listed):
+        listed.append(format_message("show-standbys-more", count=omitted))
+    return ", ".join(listed)
 
 
 def _summarize_risks(status: ClusterStatus) -> list[str]:
@@ -365,6 +396,7 @@ def format_node_details(status: ClusterStatus, node: NodeStatus, colorize: Color
         *format_nodes(status, [node], colorize, with_groups=True),
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
         *format_replica_section(status, [item for item in status.replicas if item.node == node.name], colorize),
+        *_format_last_served(status.groups, [node], colorize),
         *_format_node_attributes([node], colorize),
         *_format_links(list_links(status, node), colorize),
         *_format_fence_devices(status, list_fence_devices(status, node), colorize),
@@ -383,6 +415,7 @@ def format_group_details(status: ClusterStatus, group: GroupStatus, colorize: Co
         *_format_section("show-alarms", _format_alarms(status, alarms, colorize)),
         *format_checks(status, [(group, check) for check in status.list_group_checks(group)], colorize),
         *format_replica_section(status, status.list_group_replicas(group), colorize),
+        *_format_last_served([group], status.nodes, colorize),
         *_format_gaps(group.protection.gaps, colorize),
     ]
 
@@ -423,6 +456,7 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     ]
     reasons = (_format_reasons(node.reasons) for node in status.nodes)
     yield from _format_section("show-nodes", add_notes(format_table(nodes, colorize), reasons))
+    yield from _format_last_served(status.groups, status.nodes, colorize)
     yield from _format_node_attributes(status.nodes, colorize)
     yield from _format_links(status.links, colorize)
     pings = [(ping.name, StateLabel(ping.state), format_ms(ping.rtt_ms)) for ping in status.pings]
@@ -445,6 +479,17 @@ def _format_details(status: ClusterStatus, colorize: Colorizer, age_s: float | N
 def _format_section(code: str, lines: list[str]) -> list[str]:
     """Return `lines` under the heading with the message code `code`, or nothing if there are no lines."""
     return [format_message(code), *lines] if lines else []
+
+
+def _format_last_served(groups: Sequence[GroupStatus], nodes: Sequence[NodeStatus], colorize: Colorizer) -> list[str]:
+    names = {node.name for node in nodes}
+    rows = [
+        (group.display_name, node, text)
+        for group in groups
+        for node, text in describe_last_served(group).items()
+        if node in names
+    ]
+    return _format_section("show-last-served", format_table(rows, colorize))
 
 
 def _format_node_attributes(nodes: Sequence[NodeStatus], colorize: Colorizer) -> list[str]:

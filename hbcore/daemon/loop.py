@@ -49,6 +49,7 @@ from hbcore.daemon.hot_restart import HandoverCoordinator
 from hbcore.daemon.monitors import installation
 from hbcore.daemon.monitors.disk_space import DiskSpaceMonitor
 from hbcore.daemon.monitors.interfaces import InterfaceMonitor
+from hbcore.daemon.monitors.last_served import LastServedMonitor
 from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
 from hbcore.daemon.monitors.migration import MigrationMonitor
@@ -159,6 +160,7 @@ class DaemonLoop:
         arp = self._network.arp
         self._mounts = NetworkMountMonitor(self._engine.state.groups.values)
         self._disk_space = DiskSpaceMonitor(self._engine.state)
+        self._last_served = LastServedMonitor(self._engine.state, state_dir)
         self._link_diagnoser = LinkDiagnoser(config.links, addresses)
         self._link_monitors = [(peer, PeerLinkMonitor(peer)) for peer in self._engine.state.peers.values()]
         self._realtime_error = ""
@@ -844,12 +846,15 @@ class DaemonLoop:
 
     def _build_status(self) -> ClusterStatus:
         self._refresh_status_inputs()
+        self._inputs.last_served = self._last_served.list_times()
         return build_status(self._engine, self._inputs, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:
         self._inputs.uptimes.record_peer_reports(self._engine.state.peers.values())
         generation, at = self._last_published
         now = clock.now_ns()
+        if force or generation != self._engine.generation:
+            self._last_served.observe(now)
         if force or (generation != self._engine.generation and now - at >= MIN_PUBLISH_INTERVAL_S * SECOND):
             self._last_published = (self._engine.generation, now)
             if self._server.has_subscribers:

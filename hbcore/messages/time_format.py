@@ -18,6 +18,10 @@ def format_time(timestamp: float) -> str:
     return _format_local("%H:%M:%S", timestamp)
 
 
+def format_date(timestamp: float) -> str:
+    return _format_local("%Y-%m-%d", timestamp)
+
+
 def format_datetime(timestamp: float) -> str:
     return _format_local("%Y-%m-%d %H:%M:%S", timestamp)
 

@@ -6,11 +6,12 @@ Nothing is truncated; the widget wraps long lines.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 
 from hbcore.api.client.public import (
     Outage,
+    describe_last_served,
     format_instances,
     format_progress,
     get_fencing_state,
@@ -188,6 +189,8 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
     lines.append(labeled_line("runs", (", ".join(groups) or _("nothing"), "text" if groups else "muted")))
     if _can_shut_down(status, node) and not groups:
         lines.append(((format_message("tui-node-safe-to-stop"), "ok"),))
+    served = {group.display_name: describe_last_served(group) for group in status.groups}
+    lines += _render_last_served({name: texts[node.name] for name, texts in served.items() if node.name in texts})
     lines.append(labeled_line("heartbeat", (_(contact), tone)))
     if node.connectivity != "none":
         connectivity_tone, connectivity = CONNECTIVITY_STYLES.get(node.connectivity, ("muted", node.connectivity))
@@ -211,6 +214,17 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
     attributes: Lines = [((f"{name}  ", "muted"), (value, "text")) for name, value in node.attributes.items()]
     lines += _render_section("ATTRIBUTES", attributes)
     return lines + _render_replicas(replicas, view) + _render_section("LINKS", links)
+
+
+def _render_last_served(texts: Mapping[str, str]) -> Lines:
+    """Return a line for each text from `describe_last_served`, with the groups or nodes that have it."""
+    names_by_text: dict[str, list[str]] = {}
+    for name, text in texts.items():
+        names_by_text.setdefault(text, []).append(name)
+    return [
+        labeled_line("last ran" if index == 0 else "", (f"{text}: ", "muted"), (", ".join(names), "text"))
+        for index, (text, names) in enumerate(sorted(names_by_text.items()))
+    ]
 
 
 def _can_shut_down(status: ClusterStatus, node: NodeStatus) -> bool:
@@ -250,6 +264,7 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
     lines += message_lines("why", group.reasons, "text" if in_order else "warn")
     lines += [override_line(override) for override in status.location_overrides if override.group == group.name]
     lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
+    lines += _render_last_served(describe_last_served(group))
     if group.failover_blocker is not None:
         lines.append(labeled_line("failover", (group.failover_blocker.text, "warn")))
     elif group.takeover == "manual":

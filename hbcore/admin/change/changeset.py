@@ -541,7 +541,8 @@ def prepare(
         after: Their new contents.
         local_only: Commit on this node only, even if the cluster is running.
         node_change: The edit of the node list, if any.
-        needs_quorum: False only to finish or roll back a change of the node list whose first step had quorum.
+        needs_quorum: False only to finish or roll back a change of the node list whose first step had quorum, or
+            for a preview.
         ha_cf: The edits that give each peer's ha.cf the changes that `after` has here, if any.
         edited: See `Changeset.edited`.
         policy: What to do about manual edits and diverged versions in a running cluster.

@@ -152,6 +152,7 @@ def _install(request: InstallFiles, directory: Path, before: FileContents, after
     try:
         if request.clear_overrides:  # before the files, because a repeated setup skips a host that has them
             node_state.clear_overrides(get_state_dir())
+            (get_state_dir() / node_state.LAST_SERVED_FILE).unlink(missing_ok=True)  # the host may be a rebuilt clone
             VersionStore(directory).reset()
         directory.mkdir(mode=0o755, exist_ok=True)
         for name, data in after.items():

@@ -81,9 +81,17 @@ def draft_node_change(request: DraftNodeChange, context: AdminContext) -> NodeDr
 @plan_change.register(CancelNodeChange)
 def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     change = _build_change(request, context)
+    # A rebuilt node of a pair is listed already. Adding it commits nothing, so its absence cannot cause a conflict.
+    is_rejoin = isinstance(request, AddNode) and change.after == change.current and len(_list_nodes(change.after)) == 2
     drafts = [
         changeset.prepare(
-            context.config_dir, context.store, change.current, texts, local_only=context.local_only, node_change=edit
+            context.config_dir,
+            context.store,
+            change.current,
+            texts,
+            local_only=context.local_only,
+            node_change=edit,
+            needs_quorum=not is_rejoin,
         )
         for texts, edit in change.steps
     ]

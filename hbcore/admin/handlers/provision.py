@@ -23,6 +23,7 @@ from hbcore.admin.inventory import list_services
 from hbcore.admin.keepalived.importer import KeepalivedFile, read_node
 from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, is_local_user
 from hbcore.admin.keepalived.syntax import ImportReport, parse_file
+from hbcore.api.client.public import ApiClient
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
 from hbcore.api.requests.provision import (
@@ -130,7 +131,7 @@ def probe_address(request: ProbeAddress, context: AdminContext) -> list[str]:
 
 @answer_query.register
 def read_status(request: ReadStatus, context: AdminContext) -> ClusterStatus:
-    return local_daemon.get_status()
+    return local_daemon.query(ApiClient.get_full_status) if request.merged else local_daemon.get_status()
 
 
 @answer_query.register

@@ -60,7 +60,8 @@ def build_metrics(
     Args:
         status: The node's own status.
         directors: Its load balancers.
-        view: The merged view of the cluster, which determines the health. The default is `status`.
+        view: The merged view of the cluster, which has the health and what the peers have served.
+            The default is `status`.
     """
     health = evaluate_health(view or status)
     cluster_label = {"cluster": get_cluster_label(status)}
@@ -73,6 +74,7 @@ def build_metrics(
         *_build_node_metrics(status),
         *_build_link_metrics(status),
         *_build_group_metrics(status),
+        _build_last_served_metric(view or status),
         *_build_check_metrics(status),
         *_build_replica_metrics(status),
         *_build_director_metrics(directors),
@@ -220,6 +222,15 @@ def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
         "hbcore_resource_started", [Sample(labels, resource.state == "started") for labels, resource in resources]
     )
     yield Metric("hbcore_resource_failures", [Sample(labels, resource.failcount) for labels, resource in resources])
+
+
+def _build_last_served_metric(status: ClusterStatus) -> Metric:
+    samples = [
+        Sample({"group": group.display_name, "node": record.node}, record.at or 0)
+        for group in status.groups
+        for record in group.last_served
+    ]
+    return Metric("hbcore_group_last_served_timestamp_seconds", samples)
 
 
 def _is_running_locally(group: GroupStatus, status: ClusterStatus) -> bool:

@@ -25,8 +25,10 @@ from hbcore.admin.provision.hosts import (
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
 from hbcore.api.analysis.incidents import DEFERRED_TAKEOVERS
+from hbcore.api.analysis.standbys import can_test_failover
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
+from hbcore.api.requests.provision import ReadStatus
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import DraftResult
 from hbcore.api.schema.status import ClusterStatus
@@ -76,6 +78,7 @@ def plan_new_node(
         _check_replaceable(host, member, overwrite=overwrite)
         if status is not None:
             _require_no_deferred_failover(status, request.old if isinstance(request, ReplaceNode) else host.node)
+            _require_groups_located(status, host.node)
     on_progress(make_message("setup-checking"))
     found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]
@@ -140,6 +143,22 @@ def _require_no_deferred_failover(status: ClusterStatus, old_node: str) -> None:
             raise ControlError("node-failover-deferred", group=group.display_name)
 
 
+def _require_groups_located(status: ClusterStatus, node: str) -> None:
+    """Refuse to give a host the name of a lost server on which an exclusive group may still be running.
+
+    The host need not be the machine that was lost. Its heartbeats would report the group as stopped, and so let it
+    start without fencing. A group that runs on a node in contact does not depend on that report.
+    """
+    old = status.find_node(node)
+    if old is None or old.contact == "left" or old.is_declared_off:
+        return
+    for group in status.groups:
+        is_stopped = group.state == "stopped" and group.target_state == "stopped"
+        is_located = is_stopped or group.node in status.reachable_nodes
+        if group.exclusive and node in group.prefer and not is_located:
+            raise ControlError("node-old-may-run", group=group.display_name, node=node)
+
+
 def _list_refusals(change: DraftResult) -> Iterator[DoctorFinding]:
     """Yield the errors that the new node list would cause on the running nodes."""
     for node, findings in change.findings.items():
@@ -172,4 +191,15 @@ def _verify(
     offline = [node.name for node in status.nodes if node.state == "offline"]
     missing += [make_message("node-lost-during-change", node=node) for node in offline]
     missing += plan.collect_node_problems(member, [host.node])
-    return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing)
+    offers = _offer_failover_test(member.channel.query(ReadStatus(merged=True)), host.node)
+    return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing, offers)
+
+
+def _offer_failover_test(status: ClusterStatus, node: str) -> list[Message]:
+    """Return the advice to test the groups that are not known to have served on the node, if there are any."""
+    names = []
+    for group in status.groups:
+        has_served = any(record.node == node and record.at is not None for record in group.last_served)
+        if node in group.prefer and not has_served and can_test_failover(group):
+            names.append(group.display_name)
+    return [make_message("node-offer-test", node=node, groups=", ".join(names), group=names[0])] if names else []

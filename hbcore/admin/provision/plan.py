@@ -113,11 +113,13 @@ class ProvisionOutcome(Struct, frozen=True):
         joined: The provisioned nodes take part in the cluster.
         messages: What works now.
         missing: What the administrator must still do before the cluster is fully protected.
+        offers: The tests that would prove the result.
     """
 
     joined: bool
     messages: list[Message]
     missing: list[Message]
+    offers: list[Message] = []
 
 
 def has_errors(findings: Sequence[DoctorFinding]) -> bool:

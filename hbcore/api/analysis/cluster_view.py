@@ -5,7 +5,7 @@ one node's status, completed from the statuses of the others. The daemon builds 
 its own connections. The rules are:
 
 - The node that is asked speaks for membership. A client that can choose asks a node with quorum.
-- The owner speaks for its group, and each node for its own alarms, checks and replicas.
+- The owner speaks for its group, and each node for its own alarms, checks and replicas, and what it has served.
 - Nodes that are cut off are listed as other partitions, with the groups that they run. Their alarms describe the
   cluster from outside, so they stay with their partition.
 - A witness is not trusted. It speaks only for a limited number of its own alarms.
@@ -29,10 +29,12 @@ from hbcore.api.schema.status import (
     ClusterStatus,
     FenceDeviceStatus,
     GroupStatus,
+    LastServed,
     NodeStatus,
     PartitionStatus,
     ReplicaStatus,
     ResourceStatus,
+    VersionRef,
 )
 
 MIN_CLOCK_OFFSET_S = 0.5  # a smaller offset cannot be told from the delay of the reply
@@ -177,13 +179,16 @@ def _find_own_entry(status: ClusterStatus) -> NodeStatus | None:
     return status.find_node(status.node)
 
 
+def _find_config_version(status: ClusterStatus) -> VersionRef | None:
+    own = _find_own_entry(status)
+    return own.config_version if own is not None else None
+
+
 def _merge_node(node: NodeStatus, peer: PeerStatus) -> NodeStatus:
     """Return a node with its own details. A problem that so far only its heartbeats report is kept."""
     own = _find_own_entry(peer.status) or node
-    notes = [reason for reason in own.reasons if reason.code == "standby-not-verified" and reason not in node.reasons]
     return replace(
         node,
-        reasons=node.reasons if node.witness else [*node.reasons, *notes],
         alarms=peer.list_alarms() or node.alarms,
         unverified=own.unverified or node.unverified,
         failures=own.failures or node.failures,
@@ -202,9 +207,12 @@ class _GroupMerger:
         self._side = side
         self._groups: dict[str, dict[str, GroupStatus]] = {}  # by node and name; filled on demand
         self._failcounts = _sum_failcounts(side)
+        version = _find_config_version(status)
+        self._up_to_date = {name for name, peer in peers.items() if _find_config_version(peer.status) == version}
 
     def merge_groups(self) -> list[GroupStatus]:
-        return [self._add_failcounts(self._merge_group(group)) for group in self._status.groups]
+        groups = (self._add_failcounts(self._merge_group(group)) for group in self._status.groups)
+        return [replace(group, last_served=self._collect_last_served(group)) for group in groups]
 
     def _find_group(self, status: ClusterStatus, name: str) -> GroupStatus | None:
         if status.node not in self._groups:
@@ -267,6 +275,18 @@ class _GroupMerger:
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
         return list(reasons.values()) or group.reasons
+
+    def _collect_last_served(self, group: GroupStatus) -> list[LastServed]:
+        """Return each node's own entry. That of a node with another configuration may be about other resources."""
+        records = {record.node: record for record in group.last_served}
+        for name, peer in self._peers.items():
+            own = self._find_group(peer.status, group.name)
+            if own is None or name not in self._up_to_date:
+                continue
+            for record in own.last_served:
+                if record.node == name:
+                    records[name] = replace(record, at=peer.to_optional_local_time(record.at))
+        return [records[node] for node in group.prefer if node in records]
 
     def _add_failcounts(self, group: GroupStatus) -> GroupStatus:
         if not (counts := self._failcounts.get(group.name)):

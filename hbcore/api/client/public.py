@@ -30,6 +30,7 @@ from hbcore.api.analysis.split_brain_advice import (
     list_recovery_options,
     recommend_survivor,
 )
+from hbcore.api.analysis.standbys import describe_last_served
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.analysis.summary import (
     count_links,
@@ -123,6 +124,7 @@ __all__ = [
     "connect",
     "count_links",
     "describe_acceptance",
+    "describe_last_served",
     "describe_restriction",
     "describe_risk",
     "evaluate_health",

@@ -47,8 +47,8 @@ class InstallFiles(ChangeRequest, frozen=True, kw_only=True):
         files: The new contents by relative path; null removes a file. A secret that the host does not need is dropped.
         reload_keys: Then make a running hbcored reload authkeys and its tunnel credential.
         backup_suffix: What to append to a file's name for its backup.
-        clear_overrides: First discard the stored overrides, such as standby and pins, and the configuration
-            history, because the host changes to another cluster. Its hbcored must be stopped.
+        clear_overrides: First discard the stored overrides, such as standby and pins, the configuration history
+            and the record of what has served there, because the host joins anew. Its hbcored must be stopped.
     """
 
     COMMAND = "config copy"

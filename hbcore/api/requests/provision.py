@@ -100,9 +100,11 @@ class ProbeAddress(QueryRequest[list[str]], frozen=True, kw_only=True):
 
 
 class ReadStatus(QueryRequest[ClusterStatus], frozen=True, kw_only=True):
-    """Return the status from the host's daemon."""
+    """Return the status from the host's daemon; if `merged`, completed from the statuses of its peers."""
 
     COMMAND = "cluster setup"
+
+    merged: bool = False
 
 
 class KeepalivedFiles(ApiStruct, frozen=True, kw_only=True):

@@ -399,6 +399,18 @@ class CloneInstance(ApiStruct, frozen=True, kw_only=True):
     promotion_score: int | None = None
 
 
+class LastServed(ApiStruct, frozen=True, kw_only=True):
+    """When a group last served on a node with its present resources. That does not prove that it still can.
+
+    Attributes:
+        node: The node, which remembers this itself.
+        at: Unix time; null if the group is untested there. While the group serves, it advances once an hour.
+    """
+
+    node: str
+    at: float | None
+
+
 class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     """A resource group: resources that run on the same node and start in order.
 
@@ -439,6 +451,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
             from `hbctl maintenance off` until the group is managed again. Otherwise "off".
         interruption: With hbcored, "unplanned" from a failure of the group or the loss of its node until it has started
             again, and "planned" while it starts or moves for another reason. Otherwise "".
+        last_served: The responding node's entry, if it may run the group. The merged view has one for each node in
+            `prefer` that has answered with the same configuration; the others are unknown. Empty with Pacemaker.
     """
 
     name: str
@@ -466,6 +480,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     maintenance: Literal["off", "pending", "on", "ending"] = "off"
     interruption: Literal["", "planned", "unplanned"] = ""
     withheld_nodes: list[str] = []
+    last_served: list[LastServed] = []
 
     @property
     def display_name(self) -> str:
@@ -483,6 +498,10 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         if self.state == "maintenance":
             return all(resource.state == "started" or resource.disabled for resource in self.resources)
         return self.state == "started"
+
+    def is_serving_on(self, record: LastServed) -> bool:
+        """True if the period that an entry of `last_served` records has not ended."""
+        return record.at is not None and self.state == "started" and self.node == record.node
 
     def is_active_on(self, node: str) -> bool:
         """True if the group runs or may be running on the node. A group that is stopping is being released."""

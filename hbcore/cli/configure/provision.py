@@ -46,7 +46,7 @@ def run_plan(invocation: Invocation, plan: ProvisionPlan, *, announced: tuple[st
         for message in step.descriptions
     ]
     report = {"changed": False, "nodes": plan.nodes, "joined": None, "files": plan.files, "findings": findings}
-    report |= {"summary": plan.summary, "steps": steps, "messages": [], "missing": []}
+    report |= {"summary": plan.summary, "steps": steps, "messages": [], "missing": [], "offers": []}
     try:
         if plan.has_errors:
             errors = [finding for finding in plan.findings if finding.severity is Severity.ERROR]
@@ -62,6 +62,7 @@ def run_plan(invocation: Invocation, plan: ProvisionPlan, *, announced: tuple[st
             _confirm(invocation, plan, has_more=bool(announced))
             outcome = _execute(invocation, plan, report)
             report |= {"joined": outcome.joined, "messages": outcome.messages, "missing": outcome.missing}
+            report["offers"] = outcome.offers
             lines = list(_format_outcome(plan, outcome))
     except ControlError as error:
         if not invocation.json:
@@ -119,3 +120,4 @@ def _format_outcome(plan: ProvisionPlan, outcome: ProvisionOutcome) -> Iterator[
     if outcome.missing:
         yield format_message("setup-missing")
     yield from (f"  {message.text}" for message in outcome.missing)
+    yield from (message.text for message in outcome.offers)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hbcore.admin.doctor import examine, rules
+from hbcore.admin.doctor import examine, rules, standbys
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.api.errors import ControlError
 from hbcore.api.node_facts import NodeFacts
@@ -20,6 +20,7 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
     """Print the findings. Return 0 if there are none or only notes, otherwise 1."""
     with invocation.open_channel() as channel:
         first = examine.examine_node(channel)
+        standby_notes = standbys.examine_standbys(channel, first.facts)
     if not first.facts.has_config_dir:
         raise ControlError("no-such-path", path=first.facts.config_dir)
     if peer:
@@ -28,7 +29,7 @@ def doctor(invocation: Invocation, peer: str | None) -> int:
     if peer is not None:
         hosts = [peer] if peer else _list_peers(first.facts)
     peers = examine.examine_peers(hosts, invocation.open_channel)
-    findings = examine.diagnose_nodes(first, peers)
+    findings = examine.diagnose_nodes(first, peers) + standby_notes
     if invocation.json:
         print_json([finding_to_json(finding) for finding in findings])
     else:

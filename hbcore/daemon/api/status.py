@@ -27,6 +27,7 @@ from hbcore.api.schema.status import (
     FenceDeviceStatus,
     GroupState,
     GroupStatus,
+    LastServed,
     LinkStatus,
     LocationOverride,
     NodeState,
@@ -202,24 +203,11 @@ def _explain_node(
         yield make_message(code, by=override.by or "-", reason=override.reason)
     peer = state.peers.get(name)
     if peer is None:
-        if untried := [group.definition.display_name for group in state.groups.values() if _is_untried(group, name)]:
-            yield make_message("standby-not-verified", node=name, groups=abbreviate_names(untried))
         return
     if peer.left:
         yield make_message("node-stopped", node=name)
     if contact is PeerState.LOST and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         yield make_message("declared-off", node=name)
-
-
-def _is_untried(group: Group, node: str) -> bool:
-    """True if `node`, this one, is a standby of the group, and has not seen one of its OCF resources run.
-
-    The probes of the stock agents, such as mysql, pgsql and nginx, say "not running" even without their software.
-    """
-    if node not in group.definition.prefer or group.is_owner or group.is_removed:
-        return False
-    unseen = (entry.resource for entry in group.lifecycle.resources if not entry.has_said_running)
-    return any(resource.agent == "ocf" and resource.is_monitored for resource in unseen)
 
 
 def _get_node_state(state: EngineState, name: str, contact: PeerState, now_ns: int) -> NodeState:
@@ -368,8 +356,15 @@ def _build_group(
         has_checks=bool(definition.checks) or any(resource.check for resource in definition.resources),
         health=_build_health(state, group, now_ns) if definition.checks else {},
         interruption="" if run_state == "started" else interruption.classify(state, group, now_ns),
+        last_served=_build_last_served(state, group, inputs),
     )
     return _apply_maintenance(status, state, group, holder, now_ns)
+
+
+def _build_last_served(state: EngineState, group: Group, inputs: StatusInputs) -> list[LastServed]:
+    if state.node_name not in group.configured.prefer or group.is_removed:
+        return []
+    return [LastServed(node=state.node_name, at=inputs.last_served.get(group.name))]
 
 
 def _apply_maintenance(status: GroupStatus, state: EngineState, group: Group, holder: str, now_ns: int) -> GroupStatus:

@@ -75,6 +75,7 @@ class StatusInputs(Struct):
     damaged_files: list[QuarantinedFile] = field(default_factory=list)
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # EventLog.failures
     uptimes: Uptimes = field(default_factory=Uptimes)
+    last_served: Mapping[str, float] = field(default_factory=dict)  # LastServedMonitor.list_times
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
     addresses: Mapping[str, list[str]] = field(default_factory=dict)  # PeerClients.addresses
     acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks

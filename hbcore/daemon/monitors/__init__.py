@@ -9,6 +9,7 @@ log:
 - `network_mounts` detects hung network shares, so that they are not mistaken for failed resources.
 - `disk_space` detects that a group's file system is full.
 - `split_brain` remembers that an exclusive group has run on two nodes.
+- `last_served` remembers when each group last served on this node.
 - `installation` checks that a new daemon could still start.
 - `units` detects that systemd could start a service of an exclusive group by itself.
 - `migration` follows a migration to Pacemaker, during which most commands are refused.

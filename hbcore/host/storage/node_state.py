@@ -25,6 +25,7 @@ from hbcore.model.effects import StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 1
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
+LAST_SERVED_FILE = "last-served.json"  # see `hbcore.daemon.monitors.last_served`
 WRITE_TIMEOUT_S = 2.0  # the longest that a stalled disk may delay startup
 QUARANTINED_ENV = "HBCORE_LOST"  # set by hbcored, which reads the files first, for the daemons that it starts
 

@@ -73,6 +73,8 @@ MESSAGES: dict[str, str] = {
     "node-loading": "Loading the node list (step {step} of {steps})...",
     "node-waiting": "Waiting for {node} to join...",
     "node-joined": "{node} has joined the cluster.",
+    "node-offer-test": "{node} is untested for {groups}. Only a start proves a standby, so test each when you can "
+    "interrupt it: `hbctl group test {group}`",
     "node-start-after-copy": "{node} has not joined yet. To copy the configuration to it and start it, run `hbctl node "
     "add {node}`",
     "node-no-config": "{path} does not exist. Run `hbctl config init` to create a configuration",
@@ -88,6 +90,9 @@ MESSAGES: dict[str, str] = {
     "any of their addresses. Use --old-address IP",
     "node-failover-deferred": "{group} is waiting for its lost node, and could start on the new host without its data. "
     "First run `hbctl group start {group}` to fail over",
+    "node-old-may-run": "{group} may still be running on the {node} that was lost, and could then run twice. Power "
+    "that machine off, even if you have reinstalled it. Run `hbctl fence confirm {node}` while it is off, and then add "
+    "the node again",
     "node-confirm-again": "{node} no longer counts as fenced, so exclusive groups may be unmonitored. If it is still "
     "off, run `hbctl fence confirm {node}` again",
     "node-removed-old-config": "{node} still has its old configuration. Before starting hbcored on it, delete that "
@@ -314,6 +319,15 @@ MESSAGES: dict[str, str] = {
     "show-fence-checked": "checked {age} ago",
     "show-fence-recorded": "last recorded operation {age} ago",
     "show-fence-unchecked": "not yet checked",
+    "show-last-served": "last ran on a standby",
+    "show-standbys-ran": "Last ran: {standbys}.",
+    "show-standby-ran": "{group} on {node} ({date})",
+    "show-standbys-untested": "Untested: {standbys}.",
+    "show-standby-untested": "{group} on {node}",
+    "show-standbys-more": "{count} more (see --wide)",
+    "show-offer-test": "Only a start proves a standby: `hbctl group test {group}` moves the group there and back.",
+    "served-untested": "untested",
+    "served-unknown": "unknown",
     "show-checks": "health checks",
     "show-check-all": "(all checks)",
     "show-groups": "groups",

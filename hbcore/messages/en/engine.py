@@ -361,12 +361,13 @@ MESSAGES: dict[str, str] = {
     "`hbctl maintenance off --group {dependent}` first",
     "already-in-maintenance": "maintenance is already on",
     "not-in-maintenance": "maintenance is not on",
-    "group-in-maintenance": "{group} is in maintenance. Run `hbctl maintenance off` first",
+    "group-in-maintenance": "{group} is in maintenance. Run `hbctl maintenance off` first. That starts its stopped "
+    "services, so `systemctl mask` any that must not start, on every node",
     "reload-group-in-maintenance": "reload refused: the new configuration changes the resources or removes the node "
     "of {name}, which is in maintenance. Run `hbctl maintenance off`, then `hbctl system reload`",
     "mode-maintenance": "{node} accepts no groups until `hbctl maintenance off --node {node}`",
     "plan-maintenance-on": "left as it is: not started, stopped, restarted or moved",
-    "plan-maintenance-off": "probed on every node, then adopted where it runs, or started if it runs nowhere",
+    "plan-maintenance-off": "probed on every node, and adopted where it runs; its stopped resources are started",
     "plan-maintenance-off-unknown": "leaves maintenance; this node's configuration does not have it",
     "plan-maintenance-unmanaged": "in maintenance: keeps running without hbcored",
     "plan-maintenance-no-takeover": "in maintenance: no other node takes over",

@@ -36,8 +36,6 @@ For Nagios and Icinga: hbctl health""",
     "failover-no-votes": "Group {group} has no redundancy: without {node} there would be no quorum (votes left: "
     "{votes}, needed: {needed}).",
     "failover-unmanaged": "Group {group} cannot fail over: it is unmanaged.",
-    "standby-not-verified": "not verified for {groups}: not run on {node} since hbcored started. Run "
-    "`hbctl group test`",
     "unverified-disk": "Waiting for {node} to check its disk after a start or reload.",
     "unverified-fencing": "The fence devices have not been checked recently from {node}.",
     "unverified-check": "A health check of {group} has no result on {node}: {checks}.",
@@ -106,6 +104,8 @@ For Nagios and Icinga: hbctl health""",
     "metric-hbcore_group_enabled": "Whether a group should be running: 0 if an operator stopped it.",
     "metric-hbcore_group_active": "Whether a group is active on the reporting node. Must be 1 on at most one node.",
     "metric-hbcore_group_on_preferred_node": "Whether a group is on its preferred node.",
+    "metric-hbcore_group_last_served_timestamp_seconds": "When a group last served on a node with its present "
+    "resources; 0 if it is untested there.",
     "metric-hbcore_resource_started": "Whether a resource is running.",
     "metric-hbcore_check_state": "1 for the current state of a health check on this node, 0 for the others.",
     "metric-hbcore_check_last_run_timestamp_seconds": "When a health check last ran on this node, in Unix time.",

@@ -89,11 +89,12 @@ def broken(c: Cluster) -> Cluster:
 
 
 def doctor(c: Cluster, node: str, *args: str) -> tuple[int, dict[tuple[str, str], dict[str, Any]]]:
-    """Run `hbctl doctor` and return its exit code and its findings by (node, code)."""
+    """Run `hbctl doctor` and return its exit code and its findings by (node, code), without the notes on standbys."""
     env = ["env", "HBCORE_SSH=ssh", "HBCORE_SSH_CONFIG=/var/log/ssh/ssh_config", f"HBCORE_REMOTE={HBCTL}"]
     result = c.run(node, *env, *shlex.split(HBCTL.removeprefix("env ")), "doctor", "--json", *args, timeout=40)
     assert result.err == "", result.err
-    return result.code, {(finding["node"], finding["code"]): finding for finding in json.loads(result.out)}
+    findings = (finding for finding in json.loads(result.out) if not finding["code"].startswith("standby-"))
+    return result.code, {(finding["node"], finding["code"]): finding for finding in findings}
 
 
 def set_up_ssh(c: Cluster, folder: Path) -> None:

@@ -34,6 +34,7 @@ BOOT = """mount --bind /etc/ha.d/ocf /usr/lib/ocf; touch /run/program /run/disk;
 ip link add lan type veth peer name far; ip addr add 10.9.0.1/24 dev lan; ip link set lan up; ip link set far up
 exec "$@"
 """
+VIP = "192.168.100.100"
 SCRIPT = "/etc/ha.d/resource.d/httpd"
 # By the code of the finding: the alarm, the fault and its repair.
 FAULTS = {
@@ -86,17 +87,38 @@ def test_broken_standby_is_reported_by_all(c: Cluster, code: str) -> None:
     until(lambda: alarm not in alarms(c, "node2"), 90)
 
 
-def test_standby_is_not_verified_until_it_has_run_the_group(c: Cluster) -> None:
-    def list_notes() -> list[list[str]]:
-        nodes = json.loads(c.hbctl("node1", "status", "--json").out)["nodes"]
-        return [[reason["code"] for reason in node["reasons"]] for node in nodes]
+def test_standby_is_untested_until_it_has_run_the_present_resources(c: Cluster) -> None:
+    def list_tested(node: str) -> list[bool]:
+        (group,) = json.loads(c.hbctl(node, "status", "--json").out)["groups"]
+        return [record["at"] is not None for record in group["last_served"]]
+
+    def list_notes() -> list[tuple[str, str]]:
+        findings = json.loads(c.hbctl("node1", "doctor", "--json").out)
+        return [(item["node"], item["code"]) for item in findings if item["code"].startswith("standby-")]
+
+    def read_metric() -> float:
+        lines = c.hbctl("node1", "metrics").out.splitlines()
+        (sample,) = (line for line in lines if line.startswith("hbcore_group_last_served") and HOST["node2"] in line)
+        return float(sample.split()[-1])
+
+    def run(*arguments: str) -> int:
+        return c.hbctl("node1", "group", *arguments, "--yes").code
 
     c.run("node2", "rm", "/run/program")
     assert list_findings(c) == {"agent-validation-failed"}
-    until(lambda: list_notes() == [[], ["standby-not-verified"]])
+    assert run("move", VIP, HOST["node2"]) == 1
+    until(lambda: list_tested("node1") == list_tested("node2") == [True, False])
+    assert list_notes() == [(HOST["node2"], "standby-untested")] and read_metric() == 0
     c.run("node2", "touch", "/run/program")
     assert list_findings(c) == set()
-    for node in ("node2", "node1"):
-        result = c.hbctl("node1", "group", "move", "192.168.100.100", HOST[node], "--yes")
-        assert result.code == 0, result
-    until(lambda: list_notes() == [[], []])
+    assert run("cleanup", VIP) == run("move", VIP, HOST["node2"]) == run("move", VIP, HOST["node1"]) == 0
+    assert list_notes() == [(HOST["node2"], "standby-ran")] and read_metric() > 0
+    c.power_off("node2")
+    until(lambda: list_notes() == [(HOST["node2"], "standby-unknown")], 90)
+    c.power_on("node2")
+    until(lambda: list_tested("node1") == [True, True] and c.hbctl("node1", "health").code == 0, 120)
+    assert run("edit", VIP, "--name", "shop", "--note", "renamed") == 0
+    until(lambda: list_tested("node1") == [True, True])
+    assert run("edit", "shop", "--add", "192.168.100.105/24/eth0") == 0
+    until(lambda: list_tested("node1") == list_tested("node2") == [True, False])
+    until(lambda: c.hbctl("node1", "health").code == 0, 60)

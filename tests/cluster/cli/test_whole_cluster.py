@@ -6,7 +6,6 @@ The lab's nodes have no systemd, so a script stands in for systemctl.
 from __future__ import annotations
 
 import json
-import re
 import shlex
 from collections.abc import Sequence
 from typing import Any
@@ -17,7 +16,7 @@ from hbcore.model.commands import SUSPENSION_REASON
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.node_ssh import DIR, build_hbctl_argv, set_up_ssh
 from tests.support.cluster.queries import HBCORED, until, write_file
-from tests.support.paths import ROOT
+from tests.support.guides import read_procedure
 
 pytestmark = [pytest.mark.needs("sshd", "ssh", "ssh-keygen"), pytest.mark.timeout(300)]
 
@@ -141,12 +140,6 @@ def test_commands_for_one_host_work_over_ssh() -> None:
         assert run_on_node2("cluster", "stop")["groups"][APP] == {"state": "started", "node": "node1"}
 
 
-def read_procedure(heading: str) -> list[str]:
-    """Return the shell blocks of a section of the guide."""
-    section = (ROOT / "docs/guide/operation.md").read_text().partition(f"## {heading}\n")[2].partition("\n## ")[0]
-    return re.findall(r"```sh\n(.*?)```", section, re.S)
-
-
 def run_block(c: Cluster, nodes: Sequence[str], block: str) -> None:
     """Run shell commands on each node in turn. `set_up_ssh` must have been called."""
     prelude = f'HOME={DIR}; hbctl() {{ {shlex.join(build_hbctl_argv("/etc/ha.d/bin"))} "$@"; }}\n'
@@ -158,8 +151,8 @@ def run_block(c: Cluster, nodes: Sequence[str], block: str) -> None:
 @pytest.mark.slow
 def test_cluster_is_backed_up_and_restored_as_documented() -> None:
     nodes = ("node1", "node2")
-    (back_up,) = read_procedure("Back up the configuration")
-    stop, restore, start = read_procedure("Restore a cluster")
+    (back_up,) = read_procedure("operation.md", "Back up the configuration")
+    stop, restore, start = read_procedure("operation.md", "Restore a cluster")
     with Cluster(command=BOOT, nodes=nodes) as c:
         configure(c, nodes)
         c.start(*nodes)
@@ -184,7 +177,7 @@ def test_cluster_is_backed_up_and_restored_as_documented() -> None:
 def test_nodes_are_renamed_as_documented() -> None:
     names = {"node1": "db1", "node2": "db2", "node3": "db3"}
     nodes = tuple(names)
-    stop, rename, start = read_procedure("Rename the nodes")
+    stop, rename, start = read_procedure("operation.md", "Rename the nodes")
     with Cluster(command=BOOT, nodes=nodes) as c:
         configure(c, nodes)
         for node in nodes:

@@ -10,6 +10,7 @@ from hbcore.api.schema.status import (
     CheckStatus,
     ClusterStatus,
     FenceDeviceStatus,
+    LastServed,
     LinkStatus,
     LocationOverride,
     NodeStatus,
@@ -47,7 +48,7 @@ def full_status() -> ClusterStatus:
             FenceDeviceStatus(node=NODE1, agent="fence_ipmilan"),
             FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", checked_at=1_699_999_990.0, error="no answer"),
         ],
-        groups=[replace(status.groups[0], title="shop")],
+        groups=[replace(status.groups[0], title="shop", last_served=[LastServed(node=NODE2, at=None)])],
         checks=[CheckStatus(node=NODE1, group="vip", name="page", state="failing", checked_at=1.0, output="refused")],
         replicas=[
             ReplicaStatus(

@@ -252,6 +252,14 @@ class Container:
     def status(self) -> dict[str, Any]:
         return dict(json.loads(self.run("hbctl status --json", check=False) or "{}"))
 
+    def erase_cluster_files(self) -> None:
+        """Delete what a reinstallation would lose: the configuration, the state and the gates. It must be off."""
+        for directory in ("etc/ha.d", "var/lib/hbcore"):  # they stay, because they may hide those of this machine
+            subprocess.run(["find", self.disk / directory, "-mindepth", "1", "-delete"], check=True)
+        for pattern in ("*.wants/hbcored.service", "*.d/zz-hbcored-*.conf"):
+            for path in (self.disk / "etc/systemd/system").glob(pattern):
+                path.unlink()
+
     def shut_down(self) -> None:
         """Stop all services in order, as for a reboot. The container is off afterwards."""
         assert self._process is not None

@@ -12,12 +12,17 @@ from hbcore.admin.cluster_nodes import require_identity
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.provision import copy
 from hbcore.admin.provision.hosts import Host, adapt_files
-from hbcore.admin.provision.new_node import _detect_unicast_links, _require_no_deferred_failover
+from hbcore.admin.provision.new_node import (
+    _detect_unicast_links,
+    _require_groups_located,
+    _require_no_deferred_failover,
+)
 from hbcore.admin.provision.preflight import check_unicast_targets
 from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings, advise_on_profile
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
+from hbcore.api.schema.status import NodeStatus
 from hbcore.cli.output import print_lines, print_notice
 from hbcore.config.load import parse_draft
 from tests.support.tui.memory_cluster import healthy_status
@@ -171,3 +176,27 @@ def test_server_is_not_rebuilt_while_a_failover_is_deferred() -> None:
     assert refusal.value.code == "node-failover-deferred"
     _require_no_deferred_failover(replace(status, groups=[waiting]), "witness")
     _require_no_deferred_failover(replace(status, groups=[replace(waiting, target_state="stopped")]), "a")
+
+
+def test_lost_server_is_rebuilt_only_if_no_exclusive_group_may_run_there() -> None:
+    lost = NodeStatus(name="b", state="offline", contact="lost")
+
+    def is_refused(old: NodeStatus = lost, **changes: object) -> bool:
+        status = healthy_status()
+        group = replace(replace(status.groups[0], prefer=["a", "b"], exclusive=True), **changes)
+        try:
+            _require_groups_located(
+                replace(status, nodes=[NodeStatus(name="a", state="online"), old], groups=[group]), "b"
+            )
+        except ControlError as error:
+            return error.code == "node-old-may-run"
+        return False
+
+    assert is_refused(node="b", state="unknown")
+    assert is_refused(node="b", state="unknown", target_state="stopped")
+    assert is_refused(node=None, state="stopped")
+    assert not is_refused(node="a", state="started")
+    assert not is_refused(node=None, state="stopped", target_state="stopped")
+    assert not is_refused(node="b", state="unknown", exclusive=False)
+    assert not is_refused(replace(lost, contact="left"), node=None, state="stopped")
+    assert not is_refused(replace(lost, reasons=[make_message("declared-off", node="b")]), node=None, state="stopped")

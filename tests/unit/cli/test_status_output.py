@@ -20,6 +20,7 @@ from hbcore.api.schema.status import (
     CheckStatus,
     EffectiveSetting,
     FenceDeviceStatus,
+    LastServed,
     LocationOverride,
     PingNodeStatus,
 )
@@ -265,3 +266,19 @@ def test_consecutive_addresses_in_the_same_state_share_one_line() -> None:
 def test_planned_reload_is_shown_as_an_operation_on_its_node() -> None:
     effect = PlannedEffect(kind="mode", subject="web", node="node1", to="reload")
     assert render.format_effects([effect], PLAIN) == ["  reload  web  node1"]
+
+
+@pytest.mark.parametrize("wide", [False, True])
+def test_standby_is_shown_with_its_date_or_as_untested(wide: bool) -> None:
+    def show(at: float | None, **changes: object) -> str:
+        status = sample_status()
+        owner, standby = status.groups[0].prefer
+        records = [LastServed(node=owner, at=NOW - 86400), LastServed(node=standby, at=at)]
+        group = replace(status.groups[0], last_served=records, **changes)
+        return "\n".join(format_status(replace(status, groups=[group]), PLAIN, 0.0, wide=wide)).lower()
+
+    assert "2026-11-22" in show(NOW) and "untested" not in show(NOW)
+    assert "2026-11-21" not in show(NOW), "the owner is no standby"
+    assert "untested" in show(None)
+    assert ("hbctl group test vip" in show(None)) is not wide
+    assert "hbctl group test" not in show(None, state="maintenance", maintenance="on")

@@ -12,11 +12,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
+from msgspec.structs import replace
+
 from tests.support.cluster.containers import Container
 from tests.support.cluster.stock.cluster import INSTALL_SCRIPT, TIMEOUT_S, StockCluster, run_parallel, wait_for
 from tests.support.cluster.stock.observer import list_processes
 from tests.support.cluster.stock.scenarios import add_groups, clear_failures, read_property, reboot_both
 from tests.support.cluster.stock.services import StockService
+from tests.support.guides import read_procedure
 
 # The packages whose scripts stop or start each service, as patterns for dpkg-query(1).
 PACKAGES = {
@@ -39,6 +42,8 @@ DEADLOCK_S = 55  # a deadlock lasts until a timeout of the cluster or of systemd
 # PostgreSQL panics once it cannot create a WAL segment.
 SWITCH_WAL = "runuser -u postgres -- psql -c 'SELECT txid_current()' -c 'SELECT pg_switch_wal()'"
 FULL_DISK_ALARM = "alarm-data-disk-full"
+OTHER_UID = 4242
+UNIT_STARTING = "7d4958e842da4a758f6c1cdc7b36dcc5"  # SD_MESSAGE_UNIT_STARTING in sd-messages.h
 
 
 def prepare_routine(c: StockCluster) -> None:
@@ -164,6 +169,58 @@ def reinstall_standby(c: StockCluster) -> None:
     _move_all(c)
 
 
+def upgrade_postgresql(c: StockCluster) -> None:
+    """Do a major upgrade as the guide says, and another in plain maintenance, as the refusal of the edit advises.
+
+    Debian has one major version, so the first upgrade renames the instance, and the second restores its name.
+    """
+    for service in (service for service in c.services if service.name == "postgresql"):
+        version = service.unit.removeprefix("postgresql@").removesuffix("-main")
+        new = replace(service, unit=f"postgresql@{version}-new")
+        c.hbctl(f"resource check {service.unit} --run pg_isready --user postgres --yes")
+        with _expect_no_start(c, service):
+            _upgrade_as_documented(c, service, version)
+            c.assert_served(service, c.node1)
+        assert _list_untested(c, service) == []
+        for node in c.nodes:
+            c.run(node, f"pg_dropcluster {version} main")
+        with _expect_no_start(c, new):
+            _upgrade_in_maintenance(c, new, service, version)
+            _wait_recovered(c)
+        for node in c.nodes:
+            c.run(node, f"systemctl unmask {new.unit}; pg_dropcluster {version} new")
+
+
+def _upgrade_as_documented(c: StockCluster, service: StockService, version: str) -> None:
+    __, upgrade, switch = read_procedure("maintenance.md", "A major upgrade of PostgreSQL")
+    script = upgrade + switch
+    for example, actual in (
+        ("@15-main", f"@{version}-main"),
+        ("@17-main", f"@{version}-new"),
+        ("-v 17", f"-v {version} --rename new"),
+        (" 15 main", f" {version} main"),
+        ("-c 17", f"-c {version}/new"),
+        (" db", f" {service.name}"),
+    ):
+        script = script.replace(example, actual)
+    for command in script.splitlines():
+        if command.startswith("hbctl group test"):
+            assert _list_untested(c, service) == [c.node2.name]
+        c.run(c.node1, f"{command} --yes" if command.startswith("hbctl") else command)
+
+
+def _upgrade_in_maintenance(c: StockCluster, old: StockService, new: StockService, version: str) -> None:
+    edit = f"group edit {old.name} --set systemd:{old.unit} systemd:{new.unit} --yes"
+    c.hbctl(f"maintenance on --group {old.name} --yes")
+    c.run(c.node1, f"pg_upgradecluster -v {version} --rename main --method upgrade --no-start {version} new")
+    c.run(c.node1, f"tar -C /etc/postgresql -c {version} | ssh node2 tar -C /etc/postgresql -x")
+    assert "systemctl mask" in c.hbctl(edit, code=1)
+    for node in c.nodes:
+        c.run(node, f"systemctl mask {old.unit}")
+    c.run(c.node1, f"hbctl maintenance off --group {old.name} --yes --timeout 20", code=1)  # the group cannot start
+    c.hbctl(edit)
+
+
 # -- Disks -------------------------------------------------------------------------------------------------------------
 
 
@@ -266,6 +323,34 @@ def reboot_each(c: StockCluster) -> None:
     reload_on_owner(c)
 
 
+def rebuild_lost_standby(c: StockCluster) -> None:
+    """Rebuild a standby that has lost power as the guide says, but with another user ID for PostgreSQL.
+
+    Nobody confirms it as off. It must be untested until a test has passed, which takes the right ID.
+    """
+    uid = c.node2.run("id -u postgres").strip()
+    change_uid = "usermod -u {1} postgres; find /etc /var /run -xdev -uid {0} -exec chown -h {1} {{}} +"
+    add, test = read_procedure("operation.md", "Rebuild a node")[0].splitlines()
+    with _expect_no_restart(c):
+        c.node2.power_off()
+        c.node2.erase_cluster_files()
+        c.node2.boot()
+        c.run(c.node2, change_uid.format(uid, OTHER_UID))
+        assert "hbctl group test" in c.run(c.node1, f"{add} --yes").splitlines()[-1]
+        c.wait_healthy()
+    c.observer.forget_duplicates()  # they ran on their local disks
+    for service in c.services:
+        assert _list_untested(c, service) == [c.node2.name]
+        command = f"{test.replace(' db', f' {service.name}')} --yes"
+        if service.name == "postgresql":
+            c.run(c.node1, command, code=1)
+            assert _list_untested(c, service) == [c.node2.name]
+            c.run(c.node2, change_uid.format(OTHER_UID, uid))
+            _wait_recovered(c)
+        c.run(c.node1, command)
+        assert _list_untested(c, service) == []
+
+
 def replace_fence_device(c: StockCluster) -> None:
     """Change a setting of the owner's fence device, as for a new password, and test it."""
     with _expect_no_restart(c):
@@ -294,6 +379,8 @@ TASKS: dict[str, Callable[[StockCluster], None]] = {
     "reboot-each": reboot_each,
     "reboot-both": reboot_both,
     "reinstall-node": reinstall_standby,
+    "rebuild-node": rebuild_lost_standby,
+    "major-upgrade": upgrade_postgresql,
 }
 
 
@@ -366,6 +453,12 @@ def _is_started(c: StockCluster, service: StockService) -> bool:
     return any(group["title"] == service.name and group["state"] == "started" for group in groups)
 
 
+def _list_untested(c: StockCluster, service: StockService) -> list[str]:
+    (group,) = (group for group in c.node1.status()["groups"] if group["title"] == service.name)
+    assert len(group["last_served"]) == len(c.nodes)
+    return [record["node"] for record in group["last_served"] if record["at"] is None]
+
+
 def _wait_recovered(c: StockCluster) -> None:
     """Wait until all services have started on some node, and clear the failures that the task has caused."""
     for service in c.services:
@@ -396,6 +489,16 @@ def _expect_no_job(c: StockCluster, node: Container, result: str) -> Iterator[No
     before = _count_start_jobs(c, node, result)
     yield
     assert _count_start_jobs(c, node, result) == before, f"a start on {node.name} has ended with '{result}'"
+
+
+@contextmanager
+def _expect_no_start(c: StockCluster, service: StockService) -> Iterator[None]:
+    """Assert that systemd does not even try to run the service's unit, on any node."""
+    query = f"journalctl --sync && journalctl --quiet --merge UNIT={service.unit}.service MESSAGE_ID={UNIT_STARTING}"
+    before = [node.run(query) for node in c.nodes]
+    assert any(before)
+    yield
+    assert [node.run(query) for node in c.nodes] == before, f"{service.unit} was started"
 
 
 @contextmanager

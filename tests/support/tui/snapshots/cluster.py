@@ -41,6 +41,7 @@ from hbcore.api.schema.status import (
     EffectiveSetting,
     FenceDeviceStatus,
     GroupStatus,
+    LastServed,
     LinkStatus,
     LocalSettings,
     NodeStatus,
@@ -122,6 +123,7 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
         for name, agent in {address: "address", **agents}.items()
     ]
     is_exclusive = address == DB
+    last_served = {prefer[1]: FAULT_AT - 30 * 86400, owner: since}
     return GroupStatus(
         name=address,
         title=title,
@@ -130,6 +132,7 @@ def _build_group(state: State, node: str, address: str) -> GroupStatus:
         resources=resources,
         exclusive=is_exclusive,
         since=since,
+        last_served=[LastServed(node=node, at=last_served.get(node))] if node in prefer else [],
         health={name: "passing" for name in NODES if name not in lost and address in (WEB, CACHE)},
         **fields,
     )

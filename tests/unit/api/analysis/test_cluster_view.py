@@ -16,8 +16,10 @@ from hbcore.api.schema.status import (
     ConfigProgress,
     FenceDeviceStatus,
     GroupState,
+    LastServed,
     NodeStatus,
     Quorum,
+    VersionRef,
 )
 from tests.support.tui.memory_cluster import healthy_status, make_group
 
@@ -163,3 +165,20 @@ def test_failover_blocker_that_the_owner_attributes_to_a_change_is_no_fault() ->
     assert group.name not in list_incidents(replace(view, groups=[replace(view.groups[0], title="shop")]))[0].title.text
     applying = ConfigProgress(version=2, done=2, total=3, groups=[group.name])
     assert evaluate_health(merge(status_of("node2"), replace(owner, applying=applying))).state == "ok"
+
+
+def test_node_speaks_only_for_what_it_has_served_with_the_same_configuration() -> None:
+    def report(node: str, *records: LastServed) -> ClusterStatus:
+        status = status_of(node)
+        return replace(status, groups=[replace(status.groups[0], last_served=list(records))])
+
+    own = LastServed(node="node1", at=AT)
+    untested = LastServed(node="node2", at=None)
+    earlier = LastServed(node="node3", at=AT - 100)
+    node1 = report("node1", own)
+    node2 = report("node2", untested, LastServed(node="node3", at=AT))
+    node3 = report("node3", earlier)
+    for order in permutations((node1, report("node2", untested), node3)):
+        assert merge(*order).groups[0].last_served == [own, untested, earlier]
+    outdated = replace(node3, nodes=[replace(node, config_version=VersionRef(number=7)) for node in node3.nodes])
+    assert merge(node1, node2, outdated).groups[0].last_served == [own, untested]
