@@ -211,3 +211,11 @@ def test_mandatory_constraint_is_weakened_only_with_a_score(tmp_path: Path, monk
 
 def test_configuration_history_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert FileCluster(tmp_path, monkeypatch).refuse("config history") == "command-needs-hbcored"
+
+
+def test_unlisted_service_raises_no_question_and_takes_no_answer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    c = FileCluster(tmp_path, monkeypatch, resources=f'<group id="site">{WEB}</group>')
+    assert c.refuse("resource add site ocf:pacemaker:HealthCPU --exclusive false") == "pcmk-option"
+    assert c.change("resource add site ocf:pacemaker:HealthCPU").overlap is None

@@ -72,8 +72,9 @@ def measure_failover(network: Network, tree: Path, package: Path, service: First
     nodes = [admin.add_server(base=tree) for _ in range(3)]
     for node in nodes:
         shutil.copy(package, node.path("/root/hbtui.deb"))
-        install = f"apt-get install -q -y --no-install-recommends /root/hbtui.deb nftables {service.name} apache2-"
-        node.run(f"apt-get update -q && {install}", internet=True)
+        node.run("apt-get update -q && apt-get remove -q -y apache2", internet=True)
+        node.run("apt-get install -q -y --no-install-recommends /root/hbtui.deb nftables", internet=True)
+        node.run(f"apt-get install -q -y {service.name}", internet=True)  # Unbound needs what it recommends
         node.run(f"{service.configure}\nsystemctl restart {service.name}")
     options = read_readme_options(service.name)
     admin.answer_questions(["cluster", "setup", *(f"root@{node.name}" for node in nodes), *options], ["y", "y"])
