@@ -16,13 +16,22 @@ from msgspec.structs import fields, replace
 from hbcore.history import recording_format
 from hbcore.host.storage import node_state
 from hbcore.ipc import protocol
-from hbcore.links.codec import envelope
+from hbcore.links.codec import envelope, udp_payload
 from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
-from tests.tools import interfaces
-from tests.tools.golden import FILES, GOLDEN_DIR, HEARTBEAT, INTERFACES_FILE, KEY, build_example, index_by_tag
+from tests.tools import golden, interfaces, wire_format
+from tests.tools.golden import (
+    FILES,
+    GOLDEN_DIR,
+    HEARTBEAT,
+    INTERFACES_FILE,
+    KEY,
+    WIRE_FILE,
+    build_example,
+    index_by_tag,
+)
 
 # Fields that the configuration digest leaves out. A new field must go into the digest or into this set.
 NOT_IN_DIGEST = {
@@ -49,6 +58,52 @@ def golden_bytes(name: str, label: str) -> bytes:
 @pytest.mark.parametrize("name", FILES)
 def test_format_matches_golden_file(name: str) -> None:
     assert list(FILES[name]()) == golden_lines(name), "a format changed; if that is intended, run `make golden`"
+
+
+def read_wire_facts() -> wire_format.Facts:
+    return wire_format.parse((GOLDEN_DIR / WIRE_FILE).read_text(encoding="utf-8"))
+
+
+def test_formats_are_compatible_within_a_wire_version() -> None:
+    recorded = read_wire_facts()
+    current = golden.collect_wire_facts(recorded)
+    assert wire_format.find_incompatibilities(recorded, current) == [], wire_format.ADVICE
+    assert current == recorded, "run `make golden`, so that the additions are protected too"
+
+
+@pytest.mark.parametrize(
+    ("subject", "is_compatible"),
+    [
+        ("datagram report.99?", True),
+        ("datagram report.99", False),  # required
+        ("datagram heartbeat.99?", False),  # its decoder rejects unknown fields
+        ("datagram report.00", False),  # another node mode
+        ("message handover-state.new?", True),
+        ("message handover-state.new", False),
+        ("message new", True),
+    ],
+)
+def test_addition_is_compatible_only_if_both_builds_can_ignore_it(subject: str, is_compatible: bool) -> None:
+    recorded = read_wire_facts()
+    problems = wire_format.find_incompatibilities(recorded, recorded | {(subject, "99")})
+    assert (not problems) == is_compatible
+
+
+def test_report_with_an_unknown_field_at_its_end_is_read() -> None:
+    heartbeat = replace(HEARTBEAT, report=replace(HEARTBEAT.report, overrides=()))
+    *head, report = msgspec.msgpack.decode(next(udp_payload.encode_candidates(heartbeat)))
+    extended = msgspec.msgpack.encode([*msgspec.msgpack.decode(report), "from the future"])
+    assert udp_payload.decode(msgspec.msgpack.encode([*head, extended]), heartbeat.header.cluster) == heartbeat
+
+
+def test_make_golden_refuses_an_incompatible_change_until_the_version_is_raised(tmp_path: Path) -> None:
+    earlier = read_wire_facts() | {("datagram report.99", "int")}
+    (tmp_path / WIRE_FILE).write_text("\n".join(wire_format.format_lines(earlier)))
+    with pytest.raises(SystemExit, match=r"report\.99"):
+        golden.main(tmp_path)
+    assert [path.name for path in tmp_path.iterdir()] == [WIRE_FILE]
+    earlier = earlier - {wire_format.VERSION_FACT} | {("version", "1")}
+    assert wire_format.find_incompatibilities(earlier, golden.collect_wire_facts(earlier)) == []
 
 
 def test_no_stable_name_was_removed() -> None:

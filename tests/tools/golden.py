@@ -6,6 +6,7 @@ unless it is serialized, so a rename changes them only if it changes a format.
 
 from __future__ import annotations
 
+import sys
 import zlib
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -56,10 +57,11 @@ from hbcore.model.override import Override
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.paths import ROOT
-from tests.tools import interfaces
+from tests.tools import interfaces, wire_format
 
 GOLDEN_DIR = ROOT / "tests/data/golden"
 INTERFACES_FILE = "interfaces.txt"  # unlike FILES, it is not compared exactly; see `interfaces`
+WIRE_FILE = "wire.txt"  # only grows within a wire version; see `wire_format`
 
 OVERRIDES = (
     Override("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
@@ -300,11 +302,22 @@ FILES: dict[str, Callable[[], Iterator[str]]] = {
 }
 
 
-def main() -> None:
-    """Rewrite all golden files."""
-    GOLDEN_DIR.mkdir(exist_ok=True)
-    for name, lines in {**FILES, INTERFACES_FILE: interfaces.format_names}.items():
-        (GOLDEN_DIR / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
+def collect_wire_facts(recorded: wire_format.Facts) -> wire_format.Facts:
+    """Return this build's facts for WIRE_FILE, which has the `recorded` ones so far."""
+    samples = dict(line.split() for line in heartbeats())
+    fixed_digests = dict(line.split() for line in digests())
+    return wire_format.collect_facts(recorded, samples, fixed_digests, KEY, HEARTBEAT.header.cluster)
+
+
+def main(directory: Path = GOLDEN_DIR) -> None:
+    """Rewrite all golden files, or exit if a format has changed incompatibly under the same wire version."""
+    recorded = wire_format.parse((directory / WIRE_FILE).read_text(encoding="utf-8"))
+    facts = collect_wire_facts(recorded)
+    if problems := wire_format.find_incompatibilities(recorded, facts):
+        sys.exit("\n".join((*problems, wire_format.ADVICE)))
+    files = {**FILES, INTERFACES_FILE: interfaces.format_names, WIRE_FILE: lambda: wire_format.format_lines(facts)}
+    for name, lines in files.items():
+        (directory / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
 
 
 if __name__ == "__main__":

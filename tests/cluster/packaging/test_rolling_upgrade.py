@@ -20,10 +20,12 @@ from hbcore import __version__
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
+    alarms,
     assert_no_event,
     assert_no_split_brain,
     assert_nothing_lost,
     last_event_id,
+    placement_reasons,
     reset_cluster,
     until,
     wait_event,
@@ -54,6 +56,11 @@ class Releases:
         new = self._folder / "new"
         new.symlink_to(self._former if former else ROOT)
         new.rename(self._folder / host)
+
+    def make_former_incompatible(self) -> None:
+        """Give the baseline another wire version."""
+        with (self._former / "hbcore/model/heartbeat.py").open("a") as file:
+            file.write("VERSION -= 1\n")
 
     @property
     def command(self) -> tuple[str, ...]:
@@ -138,6 +145,33 @@ def test_node_booted_with_the_previous_release_joins_the_current_one(releases: R
             wait_two_way(c)
         assert [c.status(node)["version"] for node in HOST] == [__version__, BASELINE_VERSION]
         assert_nothing_lost(c.report(started_at))
+
+
+def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releases: Releases) -> None:
+    releases.make_former_incompatible()
+    for host in HOST.values():
+        releases.install(host, former=False)
+    with Cluster(command=releases.command) as c:
+        c.start()
+        reset_cluster(c)
+        started_at = time.monotonic()
+        with assert_no_split_brain(c):
+            releases.install(HOST["node2"], former=True)
+            pulse = c.pids("node2", "pulse")
+            c.kill("node2", "pulse", "USR2")
+            wait_event(c, "node2", "reload-incompatible-version", timeout=20)
+            until(lambda: c.pids("node2", "pulse") == pulse)
+            c.power_off("node2")
+            c.power_on("node2")
+            for node in HOST:
+                until(partial(has_alarm, c, node, "alarm-incompatible-version"), 30)
+            wait_event(c, "node2", "peer-unreadable")
+            assert "why-unreadable" in placement_reasons(c, "node2")
+        assert_nothing_lost(c.report(started_at))
+
+
+def has_alarm(c: Cluster, node: str, code: str) -> bool:
+    return code in alarms(c, node)
 
 
 def test_rolling_upgrade_of_three_nodes_survives_a_failover_midway() -> None:
