@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import sys
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, get_args
@@ -315,7 +316,11 @@ def main(directory: Path = GOLDEN_DIR) -> None:
     facts = collect_wire_facts(recorded)
     if problems := wire_format.find_incompatibilities(recorded, facts):
         sys.exit("\n".join((*problems, wire_format.ADVICE)))
-    files = {**FILES, INTERFACES_FILE: interfaces.format_names, WIRE_FILE: lambda: wire_format.format_lines(facts)}
+    files: dict[str, Callable[[], Iterable[str]]] = {
+        **FILES,
+        INTERFACES_FILE: interfaces.format_names,
+        WIRE_FILE: partial(wire_format.format_lines, facts),
+    }
     for name, lines in files.items():
         (directory / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
 

@@ -19,6 +19,7 @@ IncidentScope = Literal["contact", "group", "node", "subject", "links", "cluster
 IncidentView = Literal["", "logs", "events", "links", "fencing"]
 Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "redundancy", "group"]
 
+INCOMPATIBLE_VERSION = "alarm-incompatible-version"
 # Problem codes for a group that should be running but is not confirmed to be.
 GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"
@@ -58,7 +59,6 @@ CAUSES = {cause.kind: cause for cause in (
     Cause("split-brain",        "group",   "data",          "split-brain"),
     Cause("drbd-split-brain",   "group",   "data",          command="drbd recover {group}"),
     Cause("disk-in-use",        "group",   "data"),
-    Cause("incompatible",       "cluster", "no-failover"),
     Cause("no-quorum",          "contact", "no-quorum",     "restore-nodes"),
     Cause("node-lost",          "contact", "redundancy",    "check-node", view="events"),
     Cause("no-coordinator",     "cluster", "no-failover",   "wait"),
@@ -179,6 +179,7 @@ _UNVERIFIED = AlarmKind("unverified", "warning", "", None)
 # fmt: off
 ALARMS: dict[str, AlarmKind] = {
     # Contact between nodes, the most specific cause first
+    INCOMPATIBLE_VERSION:           AlarmKind("node-lost", "critical", "contact", SOON, is_redundancy_only=True),
     "alarm-left-blocked":           AlarmKind("node-lost", "critical", "contact", AT_ONCE, is_redundancy_only=True),
     "alarm-no-heartbeat":           AlarmKind("node-lost", "critical", "contact", SOON, is_redundancy_only=True),
     "alarm-no-majority":            AlarmKind("no-quorum", "critical", "contact", SOON),
@@ -212,7 +213,6 @@ ALARMS: dict[str, AlarmKind] = {
     # Nodes
     "alarm-unmanaged":              AlarmKind("unmanaged-node", "critical", "host", SOON),
     "pcmk-not-responding":          AlarmKind("unmanaged-node", "critical", "", SOON),
-    "alarm-incompatible-version":   AlarmKind("incompatible", "critical", "contact", SOON),
     "alarm-duplicate-node-name":    _DUPLICATE_NAME,
     "alarm-duplicate-node-ignored": _DUPLICATE_NAME,
     "alarm-join-refused":           _DUPLICATE_NAME,

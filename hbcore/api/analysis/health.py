@@ -21,6 +21,7 @@ from hbcore.api.analysis.alarms import (
     GROUP_IN_MAINTENANCE,
     GROUP_OWNER_LOST,
     GROUP_PENDING,
+    INCOMPATIBLE_VERSION,
     get_alarm_kind,
 )
 from hbcore.api.schema.base import TextStruct
@@ -129,8 +130,13 @@ def _choose_maintenance_code(status: ClusterStatus, group: GroupStatus) -> str:
 
 
 def may_run_elsewhere(status: ClusterStatus, group: GroupStatus) -> bool:
-    """True if the group is down on a side without quorum, which cannot tell whether the other nodes run it."""
-    if status.quorum.quorate or not group.is_down or group.state != "stopped":
+    """True if the group is down on a side that cannot tell whether the other nodes run it.
+
+    That side has no quorum, or cannot read their heartbeats.
+    """
+    if not group.is_down or group.state != "stopped":
+        return False
+    if status.quorum.quorate and all(alarm.code != INCOMPATIBLE_VERSION for alarm in status.alarms):
         return False
     return any(node.contact in ("lost", "never", "one-way") and not node.witness for node in status.nodes)
 

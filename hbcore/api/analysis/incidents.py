@@ -23,6 +23,7 @@ from hbcore.api.analysis.alarms import (
     ALARMS,
     CAUSES,
     GROUP_OWNER_LOST,
+    INCOMPATIBLE_VERSION,
     UNAVAILABLE_CODES,
     AlarmKind,
     Cause,
@@ -893,6 +894,8 @@ class _Narrator:
         loss = draft.loss
         is_single = len(draft.lost) == 1  # what is known about one node does not apply to the others
         state = loss.fence_state if loss is not None and is_single else ""
+        if INCOMPATIBLE_VERSION in self._codes:
+            return "incompatible"
         if not self._status.quorum.quorate and any(item.kind.cause == "no-quorum" for item in self._findings):
             return "no-quorum"
         if loss is not None and state == "fenced":
@@ -974,6 +977,8 @@ class _Narrator:
     def _advise_on_contact_loss(self, kind: str, diagnosed: Alarm | None) -> NextAction:
         draft = self._draft
         node = ", ".join(draft.lost) or "-"
+        if kind == "incompatible":
+            return NextAction(text=_to_message(coded("remedy-alarm-incompatible-version")))
         if kind == "left-blocked":
             group = next(
                 _get_name(alarm.coded, "group") for alarm in self._alarms if alarm.code == "alarm-left-blocked"

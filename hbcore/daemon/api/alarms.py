@@ -100,6 +100,7 @@ def collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> lis
     for peer in state.peers.values():
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
         _add_departure_alarm(state, peer, inputs, now_ns, alarm)
+        _add_incompatibility_alarm(peer, inputs, alarm)
     _add_cluster_alarms(state, inputs, now_ns, alarm)
     _add_host_alarms(state, inputs, alarm)
     _add_fence_device_alarms(state, inputs, alarm)
@@ -128,10 +129,6 @@ def _add_cluster_alarms(state: EngineState, inputs: StatusInputs, now_ns: int, a
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
         alarm("alarm-no-majority", state.node_name, node=state.node_name, votes=votes, expected=expected)
-    sources = sorted({args["source"] for code, args in inputs.rejected.values() if code == "link-other-version"})
-    # If every peer is heard, those heartbeats can only be replays.
-    if sources and any(peer.is_report_expired(now_ns) or peer.left for peer in state.peers.values()):
-        alarm("alarm-incompatible-version", state.node_name, node=state.node_name, source=abbreviate_names(sources))
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, node=forced_node)
     add_version_alarms(state, inputs.config, now_ns, alarm)
@@ -257,6 +254,13 @@ def _add_peer_alarms(state: EngineState, peer: PeerView, inputs: StatusInputs, n
         remaining = format_remaining_links(peer, unrelated, silent_links)
         reason = coded(causes[name][0], **causes[name][1]) if name in causes else ""
         alarm("alarm-link", name, peer.links[name].heard_ns, node=peer.name, link=name, left=remaining, reason=reason)
+
+
+def _add_incompatibility_alarm(peer: PeerView, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
+    """Raise an alarm if unreadable heartbeats arrive, and the peer may have started with another version."""
+    sources = sorted({args["source"] for code, args in inputs.rejected.values() if code == "link-other-version"})
+    if sources and (peer.left or not peer.heard_ns):
+        alarm("alarm-incompatible-version", peer.name, node=peer.name, source=abbreviate_names(sources))
 
 
 def _add_departure_alarm(

@@ -442,8 +442,8 @@ MESSAGES: dict[str, str] = {
     "alarm-left-blocked": "hbcored on {node} has exited after it failed to stop {group}: {reason}",
     "error-in-log": "the error is in the log of {node}",
     "alarm-node-not-seen": "{node} has not been seen since startup. No redundancy until it joins",
-    "alarm-incompatible-version": "the peer at {source} runs an incompatible version of hbcored, whose heartbeats "
-    "{node} cannot read",
+    "alarm-incompatible-version": "no heartbeat from {node} can be read: {source} runs an incompatible version of "
+    "hbcored",
     "alarm-one-way": "{node} sends heartbeats but does not receive them",
     "alarm-no-heartbeat": "no heartbeat from {node} on {link}: {reason}",
     "alarm-link": "heartbeat link {link} to {node} is down, leaving only {left}. If that fails too, neither node can "

@@ -5,8 +5,12 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.health import may_run_elsewhere
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import UnreadableHeartbeat
+from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running
 from tests.support.sim.configs import build_cluster, with_fence_devices
 
@@ -70,6 +74,21 @@ def test_slow_upgrade_of_one_node_after_another_fences_none(witnesses: int, orde
         assert len(nodes_running(sim)) <= 1
     assert list_codes(sim).isdisjoint({"fencing", "fenced"})
     assert len(nodes_running(sim)) == 1
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_status_has_one_incident_and_does_not_claim_that_the_group_is_down(nodes: int) -> None:
+    sim = boot_cluster(database_config(nodes))
+    stop(sim, 2)
+    start_upgraded(sim, 2)
+    sim.world.run(INITDEAD_S + 1)
+    machine = sim.node(2)
+    assert machine.engine is not None
+    inputs = StatusInputs(rejected={"eth0": ("link-other-version", {"source": "192.0.2.1"})})
+    status = build_status(machine.engine, inputs, machine.now)
+    incidents = check_incidents(status)
+    assert [incident.kind for incident in incidents] == ["incompatible"]
+    assert may_run_elsewhere(status, status.groups[0])
 
 
 def test_majority_continues_once_the_fence_device_reports_the_incompatible_node_off() -> None:
