@@ -74,6 +74,20 @@ def find_replaceable(path: Path) -> Path | None:
     return next((step for step in _iter_traversed(path) if _is_writable_by_others(step.lstat())), None)
 
 
+def resolve_trusted_links(path: str, links_left: int = MAX_LINKS) -> str:
+    """Like `os.path.realpath` for an absolute path, but leave unresolved whatever another user can replace."""
+    whole = Path(path)
+    with contextlib.suppress(OSError):  # the rest does not exist
+        for step in (*reversed(whole.parents), whole):
+            info = step.lstat()
+            if _is_writable_by_others(info):
+                break
+            if stat.S_ISLNK(info.st_mode) and links_left:
+                target = step.parent / step.readlink() / whole.relative_to(step)
+                return resolve_trusted_links(str(target), links_left - 1)
+    return os.path.normpath(path)
+
+
 def can_be_redirected(path: Path) -> bool:
     """True if another user may be able to make `path` a link, now or after the file is deleted."""
     try:

@@ -128,6 +128,7 @@ class ResourceRunner:
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
         secrets: ArgumentResolver | None = None,
         prepare_unit_start: Callable[[], Awaitable[None]] | None = None,
+        is_unmounted: Callable[[Resource], Awaitable[bool]] | None = None,
         has_systemd: bool = False,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
@@ -147,10 +148,12 @@ class ResourceRunner:
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
             secrets: Fills in the parameters that are read from files.
             prepare_unit_start: Is awaited before the start of a unit or an init script.
+            is_unmounted: Returns True for a Filesystem resource that is certainly not mounted.
             has_systemd: systemd is running, so init scripts may pass their operations to it.
         """
         self._has_systemd = has_systemd
         self._prepare_unit_start = prepare_unit_start
+        self._is_unmounted = is_unmounted
         self._run_director = run_director
         self._find_full_disks = find_full_disks
         self.run_drbd = run_drbd
@@ -498,7 +501,12 @@ class ResourceRunner:
                 if operation == "status":
                     outcome = await self._probe_without_secrets(agent, request)
                 return (outcome, "secret-file-unusable", args), None
+        if operation == "stop" and (unmounted := await self._confirm_unmounted(request)):
+            return unmounted, None
         result = await self._execute_script(agent, request)
+        claims_to_run = operation != "stop" and result.outcome in (OperationOutcome.OK, *RUNNING_OUTCOMES)
+        if claims_to_run and (unmounted := await self._confirm_unmounted(request)):
+            return unmounted, result
         has_stopped = operation == "stop" and result.outcome is OperationOutcome.OK
         unit = find_unit_name(agent) if has_stopped and self._has_systemd else ""
         if unit and not resource.args and await self._get_systemd().is_active(unit, timeout_s):
@@ -509,6 +517,22 @@ class ResourceRunner:
         details = await self._summarize_script(result, operation)
         message = _describe_result(result, agent.path, operation, request.timeout_ns, details or "-")
         return (result.outcome, *message), result
+
+    async def _confirm_unmounted(self, request: effects.RunOperation) -> OperationResult | None:
+        """Return the result of an operation on a file system that is certainly not mounted; otherwise None.
+
+        The Filesystem agent can take a bare directory for a mount, and its stop then kills every process that uses the
+        root file system (docs/decisions/0060). No earlier operation may still be running, because it could yet mount.
+        """
+        resource = request.resource
+        if resource.filesystem is None or self._is_unmounted is None or not await self._is_unmounted(resource):
+            return None
+        device, directory, _ = resource.filesystem
+        args = {"device": device, "directory": directory}
+        if request.operation == "start":
+            return OperationOutcome.FAILED, "disk-start-without-mount", args
+        outcome = OperationOutcome.OK if request.operation == "stop" else OperationOutcome.STOPPED
+        return outcome, "disk-not-mounted", args
 
     async def _confirm_uninstalled_unit(self, request: effects.RunOperation) -> OperationResult | None:
         """Return the result of a status or stop if a unit without a file has stopped, as when its package is removed.

@@ -38,7 +38,7 @@ from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
-from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
+from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims, is_unmounted
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
@@ -201,6 +201,7 @@ class DaemonLoop:
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
             prepare_unit_start=self._unit_gates.prepare_start,
+            is_unmounted=is_unmounted,
             has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(

@@ -28,6 +28,7 @@ from hbcore.config.parsers.constraints import list_primary_chain
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import ROOT, list_mounts, read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem, Resource
+from hbcore.trusted_paths import resolve_trusted_links
 
 # How the Filesystem agent selects the other mounts of its device, which its stop unmounts too (`list_bindmounts`).
 _DEVICE_SEARCH = re.compile(r'grep (?P<whole_word>-w )?"\$mount_disk"')
@@ -71,7 +72,7 @@ KNOWN_FSTYPES = frozenset(
 def find_problems(
     config: ClusterConfig, fstab: Path = FSTAB, fstypes: Collection[str] | None = None
 ) -> tuple[Problem, ...]:
-    """Warn about unknown file system types and devices mounted at boot.
+    """Warn about unknown file system types, devices mounted at boot, and other users' links in mount points.
 
     It is an error if two groups mount one device under different names, or if a gate would fail a mount at boot.
 
@@ -92,6 +93,7 @@ def find_problems(
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
         elif mount.directory.rstrip("/") in boot_directories:
             findings.warning(line, "mount-point-at-boot", directory=mount.directory, device=mount.device, file=fstab)
+    _check_mount_point_links(config, findings)
     _check_device_aliases(config, findings)
     _check_mount_units(config, fstab, findings)
     return findings.finish()
@@ -217,6 +219,14 @@ def _check_mount_units(config: ClusterConfig, fstab: Path, findings: ProblemRepo
             needs_permit = resource.agent == "systemd" and group.exclusive and not resource.policy.per_node
             if needs_permit and (device := devices.get(find_mount_point(resource))):
                 findings.error(group.location.line, "disk-at-boot", device=device, file=fstab)
+
+
+def _check_mount_point_links(config: ClusterConfig, findings: ProblemReport) -> None:
+    for group in config.groups:
+        for directory in filter(None, map(find_mount_point, filter(mounts_block_device, group.resources))):
+            target = os.path.realpath(directory)
+            if target != resolve_trusted_links(directory):
+                findings.warning(group.location.line, "mount-point-link", directory=directory, target=target)
 
 
 def _check_device_aliases(config: ClusterConfig, findings: ProblemReport) -> None:

@@ -2,13 +2,15 @@
 
 `ReleaseCheck` fails a stop that has left the device in use. `StandbyClaims` holds the device while the group runs on
 another node. Neither opens it for a probe, and the engine learns nothing except that an operation has failed.
+`is_unmounted` overrules an agent that takes a bare directory for its file system.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Iterator
+import re
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -32,7 +34,8 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
 from hbcore.engine.groups.resource_state import NOT_RUNNING_OUTCOMES, ResourcePhase
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
-from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_text
+from hbcore.host.process.run import capture_output
+from hbcore.host.procfs import MountEntry, list_directory, list_mounts, read_complete_mounts, read_text
 from hbcore.host.services import read_unit_files
 from hbcore.host.storage import block_devices
 from hbcore.host.storage.block_devices import BlockDevice, ClaimResult, DiskClaim, find_block_device
@@ -41,6 +44,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND, Resource, is_network_share
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import RUNNING_OUTCOMES, OperationFinished, OperationOutcome
+from hbcore.trusted_paths import resolve_trusted_links
 
 HELPER_TIMEOUT_S = 5.0  # a helper that takes longer to answer or to exit is stuck on its disk
 RELEASE_RETRY_S = 0.5
@@ -279,11 +283,35 @@ class ReleaseCheck:
             (self._directory / resource.instance_name).unlink()
 
 
+async def is_unmounted(resource: Resource) -> bool:
+    """True if a Filesystem resource is certainly not mounted on its directory. False if it may be, or is no such thing.
+
+    Every symbolic link is followed, because the agent may have mounted through it. If another user's link leads to a
+    foreign mount, that does not count: the stop would unmount whatever that user has chosen.
+    """
+    directory = find_mount_point(resource)
+    if resource.filesystem is None or not directory or _find_mount(directory) is not None:
+        return False
+    _, configured, _ = resource.filesystem
+    output = await capture_output("realpath", "--canonicalize-missing", "--zero", "--", configured)  # may hang
+    mounts = read_complete_mounts()
+    if output is None or mounts is None:
+        return False
+    target = output.decode("utf-8", "replace").removesuffix("\0")
+    mount = _select_mount(mounts, target)
+    if mount is None:
+        return True
+    return bool(_describe_wrong_mount(resource, mount)) and resolve_trusted_links(configured) != target
+
+
 def _find_mount(directory: str) -> MountEntry | None:
     """Return the topmost mount on a directory, or None."""
-    if not directory:
-        return None
-    return {mount.directory: mount for mount in list_mounts()}.get(directory.replace(" ", r"\040"))
+    return _select_mount(list_mounts(), directory) if directory else None
+
+
+def _select_mount(mounts: Iterable[MountEntry], directory: str) -> MountEntry | None:
+    escaped = re.sub(r"[ \t\n\\]", lambda match: f"\\{ord(match[0]):03o}", directory)  # see `MountEntry`
+    return {mount.directory: mount for mount in mounts}.get(escaped)
 
 
 def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
@@ -444,6 +472,8 @@ class StandbyClaims:
             claim.release()
 
     def _may_claim(self, disk: StandbyDisk, device: BlockDevice) -> bool:
+        if device.path != resolve_trusted_links(to_device_path(disk.device)):  # another user could choose the device
+            return False
         sysfs_dir = device.sysfs_dir
         return disk in self._permanent and block_devices.is_claimable(sysfs_dir) and not is_offline(sysfs_dir)
 

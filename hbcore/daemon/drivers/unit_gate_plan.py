@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from hbcore.config.mounts import find_mount_point, mounts_block_device, parse_fstab
 from hbcore.host.unit_gates import UnitGate
 from hbcore.model.config import GroupDef, Resource
+from hbcore.trusted_paths import resolve_trusted_links
 
 _NO_GATE = UnitGate(needs_permit=False)
 
@@ -43,7 +44,8 @@ def plan_mount_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGa
     """Return the gates that keep systemd from checking and mounting the file systems of exclusive groups.
 
     RequiresMountsFor= pulls in a disabled mount unit or a `noauto` entry of fstab, even for a unit that is refused.
-    Like systemd-fstab-generator(8), this resolves symbolic links, but not for a share, whose server may hang.
+    Like systemd-fstab-generator(8), this resolves symbolic links, but not for a share, whose server may hang. Nor does
+    it follow a link that another user can replace, who could otherwise have any mount unit gated, and later disabled.
     """
     directories = set()
     managed_units = set()
@@ -52,14 +54,14 @@ def plan_mount_gates(groups: Iterable[GroupDef], fstab: str) -> dict[str, UnitGa
             if resource.agent == "systemd":
                 managed_units.add(resource.kind)
             if group.exclusive and not resource.policy.per_node and (directory := find_mount_point(resource)):
-                directories.add(os.path.realpath(directory) if mounts_block_device(resource) else directory)
+                directories.add(resolve_trusted_links(directory) if mounts_block_device(resource) else directory)
     checked = [entry for entry in parse_fstab(fstab) if entry.path and entry.is_checked]
     gates = {}
     for directory in sorted(filter(str.isprintable, directories - {"/"})):
         gate = UnitGate(needs_permit=False, mount_points=frozenset({directory}), skips_unit=True)
         gates[f"{_escape_path(directory)}.mount"] = gate
         for entry in checked:
-            if os.path.realpath(entry.directory) == directory:
+            if resolve_trusted_links(entry.directory) == directory:
                 gates[f"systemd-fsck@{_escape_path(entry.path)}.service"] = gate
     return {unit: gate for unit, gate in gates.items() if unit not in managed_units}
 

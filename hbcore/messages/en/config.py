@@ -624,6 +624,8 @@ HOST_CHECKS = {
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
+    "mount-point-link": "another user can replace a symbolic link in {directory}, and so redirect the mount. No gate "
+    "covers its target: use the real path, {target}",
     "disk-at-boot": "{file} mounts {device} at boot, so two nodes could write to it: remove that line",
     "mount-point-at-boot": "{file} mounts another device on {directory}, which the agent may take for {device}: remove "
     "that line",

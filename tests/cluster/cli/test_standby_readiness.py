@@ -25,9 +25,9 @@ esac
 """
 FILESYSTEM = """#!/bin/sh
 case $4 in
-start) touch /run/mounted ;;
-stop) rm -f /run/mounted ;;
-status) [ -e /run/mounted ] && echo running || echo stopped ;;
+start) mount -n --bind "$2" "$2" ;;
+stop) umount -n "$2" ;;
+status) mountpoint -q "$2" && echo running || echo stopped ;;
 esac
 """
 BOOT = """mount --bind /etc/ha.d/ocf /usr/lib/ocf; touch /run/program /run/disk; mkdir /run/data

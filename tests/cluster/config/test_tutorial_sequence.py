@@ -24,7 +24,11 @@ EXPECTED = {
 SCRIPT = """#!/bin/sh
 for operation; do :; done
 file=/var/log/running-${0##*/}${2:+-${2##*/}}
-case $operation in start) touch $file;; stop) rm -f $file;; *) [ -e $file ] && echo running || exit 3;; esac
+case $operation in
+start) touch $file; [ -z "$2" ] || mount -n --mkdir -t tmpfs tmpfs "$2" ;;
+stop) rm -f $file; [ -z "$2" ] || umount -n "$2" ;;
+*) [ -e $file ] && echo running || exit 3 ;;
+esac
 """
 
 

@@ -341,6 +341,37 @@ def test_service_does_not_start_on_a_backup_that_was_left_on_the_mount_point(tmp
         assert (backup.mounted_on(), c.fence_count()) == ([], 0)
 
 
+@pytest.mark.slow
+def test_start_that_has_mounted_nothing_fails_and_its_stop_kills_no_process(tmp_path: Path) -> None:
+    """The agent reads the name of the tmpfs, which stands for a user's FUSE mount, as another line of its table."""
+    with running_pair(tmp_path) as (c, disk):
+        run_hbctl(c, "group stop db")
+        pid = start_job(c, "node1", "env -C /srv sleep 300")
+        assert c.run("node1", "mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/x\nnone\t/srv/data\text4").code == 0
+        c.hbctl("node1", "group", "start", "db", "--yes")
+        wait_event(c, "node1", "start-failed")
+        c.wait_serving("node2")
+        c.kill("node1", "daemon")
+        until(lambda: is_claimed(c, "node1"), 60)
+        until(lambda: c.hbctl("node1", "group", "cleanup", "db", "--yes").code == 0, 60)
+        assert c.run("node1", "cat", f"/proc/{pid}/comm").out == "sleep\n"
+        assert (c.starts(), disk.mounted_on(), c.fence_count()) == (["node1", "node2"], ["node2"], 0)
+
+
+@pytest.mark.slow
+def test_mount_to_which_another_user_links_the_mount_point_is_left_alone(tmp_path: Path) -> None:
+    with running_pair(tmp_path, f"Filesystem::{DISK}::/srv/app/data::ext4") as (c, _):
+        script = """mount --mkdir -t tmpfs tmpfs /srv/other
+        install -d -o nobody /srv/app
+        ln -s /srv/other /srv/app/data"""
+        assert c.run("node2", "sh", "-ec", script).code == 0
+        c.call_api("node1", "act", verb="standby", node="node1")
+        failure = wait_event(c, "node2", "start-failed")
+        wait_event(c, "node2", "group-stopped", after=failure["id"])
+        assert c.run("node2", "mountpoint", "/srv/other").code == 0
+        assert (c.starts(), c.fence_count()) == (["node1"], 0)
+
+
 @pytest.mark.parametrize("operation", ["status", "start"])
 def test_operation_fails_only_if_the_mount_is_certainly_another_device(
     tmp_path: Path, operation: Literal["status", "start"]

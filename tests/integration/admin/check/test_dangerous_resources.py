@@ -101,6 +101,18 @@ def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> Non
     }
 
 
+@pytest.mark.parametrize(("mode", "codes"), [(0o755, []), (0o777, ["mount-point-link"])])
+def test_mount_point_behind_another_users_link_is_reported(tmp_path: Path, mode: int, codes: list[str]) -> None:
+    link = tmp_path / "app/data"
+    link.parent.mkdir()
+    link.parent.chmod(mode)
+    link.symlink_to("/srv/x")
+    files = {**BASE, "haresources": f"node1 10.0.0.1 Filesystem::/dev/sdz::{link}::ext4\n"}
+    config = load_config(write_config(tmp_path / "ha.d", files)).config
+    assert config is not None
+    assert [problem.code for problem in mounts.find_problems(config, tmp_path / "fstab")] == codes
+
+
 def test_other_device_on_the_mount_point_at_boot_is_reported(tmp_path: Path) -> None:
     files = {**BASE, "haresources": "node1 10.0.0.1 Filesystem::nas:/data::/srv/x::nfs\n"}
     config = load_config(write_config(tmp_path / "ha.d", files)).config

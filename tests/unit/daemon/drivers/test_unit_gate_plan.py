@@ -95,3 +95,21 @@ def test_mount_gates_follow_a_symbolic_link(tmp_path: Path) -> None:
     link.symlink_to("/srv/pg")
     gates = plan_mount_gates([make_group(make_mount(str(link)))], f"/dev/sdb {link} ext4 defaults 0 2")
     assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
+
+
+def test_mount_gates_follow_no_link_that_another_user_can_replace(tmp_path: Path) -> None:
+    shared = tmp_path / "shared"
+    (shared / "data").mkdir(parents=True)
+    shared.chmod(0o777)
+    (tmp_path / "own").symlink_to("shared/data")
+    groups = [
+        make_group(make_mount(str(directory))) for directory in (shared / "data", tmp_path / "own", Path("/srv/db"))
+    ]
+    fstab = f"/dev/sdc /srv/other ext4 defaults 0 2\n/dev/sdd {shared}/local ext4 defaults 0 2\n"
+    gates = plan_mount_gates(groups, fstab)
+    assert len(gates) == 2
+
+    (shared / "data").rmdir()
+    (shared / "data").symlink_to("/srv/other")
+    (shared / "local").symlink_to("/srv/db")
+    assert plan_mount_gates(groups, fstab) == gates
