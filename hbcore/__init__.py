@@ -31,11 +31,6 @@ def python_argv(module: str, *arguments: str) -> list[str]:
     return [sys.executable, "-P", "-m", module, *arguments]
 
 
-def low_priority_argv(module: str, *arguments: str) -> list[str]:
-    """Like `python_argv`, but run the process under nice(1), so that even its imports have low priority."""
-    return ["nice", "-n", "10", *python_argv(module, *arguments)]
-
-
 def set_process_name(name: str) -> None:
     """Set the name that ps and pgrep show instead of "python", up to 15 bytes (proc_pid_comm(5))."""
     with suppress(OSError), open("/proc/self/comm", "w") as file:

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore import low_priority_argv
+from hbcore import python_argv
 from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult, compose_alert
 from hbcore.alerts.notifications import Notification, NotificationTable, record_peer_notification, update_notifications
 from hbcore.api.analysis.alarms import get_alarm_kind
@@ -40,7 +40,9 @@ RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, *MANUAL_FENCE_C
 
 POLL_INTERVAL_S = 1.0
 IDLE_POLL_FACTOR = 5  # while nothing changes, the status is checked only on every fifth poll
-HELPER_TIMEOUT_S = 40.0  # a last resort; the helper has shorter timeouts of its own
+# A last resort: the helper limits the delivery itself. Its imports can take minutes on an overloaded node, and a retry
+# would begin them again. For the same reason, it must not run at a low priority.
+HELPER_TIMEOUT_S = 300.0
 RETRY_DELAYS_S = (5.0, 15.0, 60.0, 300.0)  # after consecutive failed deliveries
 # Rate limit for delivery attempts. Messages that accumulate in the meantime are merged into the next one.
 MAX_DELIVERIES_PER_PERIOD, RATE_LIMIT_PERIOD_S = 10, 600.0
@@ -350,7 +352,7 @@ class AlertDispatcher:
         request = DeliveryRequest(self._targets, tuple(self._state.queue), self._state.dropped, self._config_dir)
         try:
             reply = await call_helper(
-                low_priority_argv("hbcore.alerts.delivery"), msgspec.json.encode(request), HELPER_TIMEOUT_S
+                python_argv("hbcore.alerts.delivery"), msgspec.json.encode(request), HELPER_TIMEOUT_S
             )
             results = msgspec.json.decode(reply, type=list[DeliveryResult])
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:

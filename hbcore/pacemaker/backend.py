@@ -19,7 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore import low_priority_argv
+from hbcore import python_argv
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.command_support import PACEMAKER, list_verbs
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
@@ -522,7 +522,7 @@ async def _call_worker(method: str, params: ApiStruct) -> msgspec.Raw:
     Raises:
         ControlError: The helper reported an error or timed out.
     """
-    argv = low_priority_argv("hbcore.admin.serve", "pacemaker", method)
+    argv = python_argv("hbcore.admin.serve", "pacemaker", method)
     timeout_s = REQUEST_TIMEOUT_S if method in REQUEST_METHODS else AGENT_TIMEOUT_S
     try:
         return check_helper_reply(

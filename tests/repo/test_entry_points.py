@@ -43,24 +43,15 @@ ENTRY_POINTS = {
 
 
 def started_modules(path: Path) -> Iterator[str]:
-    """Yield the first argument of each call of `hbcore.python_argv` or `hbcore.low_priority_argv` in a source file."""
+    """Yield the first argument of each call of `hbcore.python_argv` in a source file."""
     source = path.read_text("utf-8")
-    if "python_argv" not in source and "low_priority_argv" not in source:
+    if "python_argv" not in source:
         return  # parsing is the slow part
     nodes = list(ast.walk(ast.parse(source)))
     imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module == "hbcore"]
-    launchers = {
-        name.asname or name.name
-        for node in imports
-        for name in node.names
-        if name.name in ("python_argv", "low_priority_argv")
-    }
+    launchers = {name.asname or name.name for node in imports for name in node.names if name.name == "python_argv"}
     for node in nodes:
-        if isinstance(node, ast.Call) and ast.unparse(node.func) in {
-            *launchers,
-            "hbcore.python_argv",
-            "hbcore.low_priority_argv",
-        }:
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in {*launchers, "hbcore.python_argv"}:
             module = node.args[0]
             assert isinstance(module, ast.Constant), f"{path}:{node.lineno}: name the module with a string literal"
             yield str(module.value)

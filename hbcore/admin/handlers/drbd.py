@@ -166,7 +166,7 @@ def _read_details(name: str) -> ReplicaDetails:
 def _run(function: Callable[[str], Coroutine[Any, Any, T]], name: str) -> T:
     """Call an idempotent function of `hbcore.drbd` for the resource `name`. Raise ControlError if it fails.
 
-    This process has a low priority, so a query can time out on a busy host. That must not abort a recovery.
+    A query can time out on a busy host. That must not abort a recovery.
     """
     deadline = time.monotonic() + QUERY_RETRY_S
     while True:

@@ -37,7 +37,7 @@ HOOK = f"http://operator:wordofsecrecy@{CLIENT}:8080/hook\n"
 LOST = coded("incident-node-lost", node="node1")  # titles have short node names
 # The stop file ends the receiver. Its own limit must not expire during a test, so it is the longest test timeout here.
 RECEIVER_TIMEOUT_S = 900
-# Alerts are sent by a new process at nice 10, which a busy machine delays. hbcored gives it 40 s and then tries again.
+# Alerts are sent by a new process, which a busy machine delays.
 DELIVERY_TIMEOUT_S = 120
 
 
@@ -109,7 +109,7 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
 
 
 @pytest.mark.slow
-@pytest.mark.exclusive  # it measures the speed of a process that runs at nice 10
+@pytest.mark.exclusive  # it measures the speed of a new process
 @pytest.mark.timeout(900)
 def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: Path, soak: bool) -> None:
     """Power is cut at a random time. Measured machine stalls are subtracted from the delay."""

@@ -6,6 +6,7 @@ The delivery tests run the real helper process against a local mail server and w
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,6 +22,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Acknowledgment, Alarm, ClusterStatus
 from hbcore.config.parsers import hbcore_yaml
+from hbcore.host.procfs import read_text
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
@@ -455,6 +457,34 @@ def secret(tmp_path: Path) -> Iterator[Path]:
     path = tmp_path / "alerts.secret"
     path.touch(0o600)
     yield path
+
+
+@pytest.mark.system
+async def test_sender_has_the_priority_of_the_daemon(tmp_path: Path, hurry: None) -> None:
+    """At nice 10, five busy processes on its core keep the sender from even finishing its imports in 40 s."""
+    priorities, events = list[int](), list[LogEvent]()
+    children = Path(f"/proc/self/task/{os.getpid()}/children")
+
+    def note_priority(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        senders = [pid for pid in read_text(children).split() if "delivery" in read_text(Path(f"/proc/{pid}/cmdline"))]
+        priorities.extend(os.getpriority(os.PRIO_PROCESS, int(pid)) for pid in senders)
+        writer.close()
+
+    async with await asyncio.start_server(note_priority, "127.0.0.1", 0) as server:
+        alert_dispatcher = AlertDispatcher(
+            (AlertTarget(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/hook"),),
+            tmp_path / "alerts.json",
+            get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
+            get_generation=lambda: 1,
+            is_standby=lambda _: False,
+            log_event=events.append,
+            get_events=lambda _: [],
+        )
+        task = asyncio.create_task(alert_dispatcher.run())
+        await async_until(lambda: events)  # the delivery process has ended
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    assert set(priorities) == {os.getpriority(os.PRIO_PROCESS, 0)}
 
 
 @pytest.mark.system
