@@ -62,7 +62,7 @@ from hbcore.pacemaker import history, pins, planner, postconditions, snapshot, s
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.cib.constraints import is_true
 from hbcore.pacemaker.events import extract_events
-from hbcore.pacemaker.group_status import get_resource_id
+from hbcore.pacemaker.group_status import get_resource_id, get_worst_state
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.postconditions import GROUP_CHANGE_VERB, ActionGoal
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
@@ -372,7 +372,7 @@ class PacemakerBackend:
         active |= {
             group.name
             for group in self._status.groups
-            if group.state in ("starting", "stopping")
+            if get_worst_state(group) in ("starting", "stopping")
             or postconditions.is_awaiting_promotion_score(group, self._status.at)
         }
         return bool(active if goal.action.group is None else active & {goal.action.group, *goal.running})

@@ -69,6 +69,7 @@ class ResourceContext(Struct, frozen=True):
     node_attributes: Mapping[str, Mapping[str, str]]  # by node
     clone_hosts: Sequence[str]  # all nodes except those that are the containers of bundles
     silent_nodes: frozenset[str]
+    failed: frozenset[str]  # the resources that have not been recovered yet
 
 
 def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ResourceContext:
@@ -90,6 +91,7 @@ def collect_context(snapshot: PacemakerSnapshot, operations: Sequence[OperationR
         snapshot.list_node_attributes(),
         [node for node in flags if node not in containers],
         snapshot.list_silent_nodes(),
+        frozenset(item.get("id", "") for item in snapshot.mon.iterfind("resources//resource[@failed='true']")),
     )
 
 
@@ -135,6 +137,13 @@ def build_group(item: Element, context: ResourceContext) -> tuple[GroupStatus, l
 def get_resource_id(resource: ResourceStatus) -> str:
     """Return the ID of a resource in the CIB: `db` for the clone instance `db@node1`."""
     return resource.name.partition("@")[0]
+
+
+def get_worst_state(group: GroupStatus) -> GroupState:
+    """Return the group's state or, for a clone that is started, that of an instance that has failed or is changing."""
+    if group.state != "started" or not group.placements:
+        return group.state
+    return _combine_states([member for member in group.resources if member.node], "started")
 
 
 def _check_monitors(group: GroupStatus, context: ResourceContext) -> Iterator[Alarm]:
@@ -243,7 +252,7 @@ def _list_preferred_nodes(locations: Sequence[LocationConstraint]) -> list[str]:
 
 
 def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) -> GroupStatus:
-    """Add the instances to the status of a clone or bundle. It is started if at least one of them is."""
+    """Add the instances to the status of a clone or bundle. It is started if at least one of them serves clients."""
     promoted_max = _read_promoted_max(group, context)
     placements: list[CloneInstance] = []
     resources: list[ResourceStatus] = []
@@ -261,11 +270,16 @@ def _add_instances(group: GroupStatus, item: Element, context: ResourceContext) 
     resources = list(_number_duplicates(resources))
     if group.target_state == "stopped":
         resources = [replace(member, disabled=False) for member in resources]
-    is_started = any(placement.state == "started" for placement in placements)
+    started = [placement for placement in placements if placement.state == "started"]
+    is_serving = any(placement.role == "promoted" or not promoted_max for placement in started)
+    if is_serving and group.target_state == "started":
+        state: GroupState = "started"
+    else:
+        state = _combine_states(active or resources, "started" if started else "stopped")
     nodes = {placement.node for placement in _list_serving(placements)}
     return replace(
         group,
-        state=_combine_states(active or resources, "started" if is_started else "stopped"),
+        state=state,
         node=nodes.pop() if len(nodes) == 1 else None,
         placements=placements,
         instances=wanted,
@@ -297,9 +311,13 @@ def _assess_instances(
     if not is_enabled or group.state != "started":
         return group, []
     alarms = []
-    if running < _count_expected_instances(group, item, context):
+    failed = [member for member in group.resources if member.node and member.state in ("failed", "blocked")]
+    orphans = {_get_host(instance) for instance in item if _is_orphaned(instance)}  # they are about to be stopped
+    lasting = sum(placement.state == "started" and placement.node not in orphans for placement in group.placements)
+    if failed or lasting < _count_expected_instances(group, item, context):
+        reasons = [member.reasons[0] for member in failed if member.reasons] + reasons
         reason = reasons[0].coded if reasons else ""
-        text = coded("pcmk-alarm-instances", group=group.name, running=running, wanted=group.instances, reason=reason)
+        text = coded("pcmk-alarm-instances", group=group.name, running=lasting, wanted=group.instances, reason=reason)
         alarms.append(make_alarm("pcmk-instances", text, context.at, group.name))
     if (alarm := _check_primaries(group, item, context)) is not None:
         alarms.append(alarm)
@@ -340,6 +358,10 @@ def _get_host(instance: Element) -> str:
     return next((name for node in instance.iter("node") if (name := node.get("name", "")) not in guests), "")
 
 
+def _is_orphaned(instance: Element) -> bool:
+    return any(member.get("orphaned") == "true" for member in instance.iter("resource"))
+
+
 def _list_missing(
     item: Element, instances: Sequence[Element], hosts: Sequence[str], context: ResourceContext
 ) -> tuple[int, list[tuple[Element, str, str]]]:
@@ -347,7 +369,7 @@ def _list_missing(
 
     crm_mon lists clone-max instances, but a node runs only one instance of an anonymous clone.
     """
-    configured = [child for child in instances if not any(m.get("orphaned") == "true" for m in child.iter("resource"))]
+    configured = [child for child in instances if not _is_orphaned(child)]
     stopped = [instance for instance in configured if not _get_host(instance)]
     if item.tag == "bundle" or item.get("unique") == "true":
         return len(configured), [(instance, "", str(instances.index(instance))) for instance in stopped]

@@ -36,7 +36,7 @@ from hbcore.pacemaker import tools, undo
 from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
-from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id
+from hbcore.pacemaker.group_status import STONITH_PREFIX, get_resource_id, get_worst_state
 from hbcore.pacemaker.postconditions import has_failures, select_resources
 from hbcore.pacemaker.quorum import forecast_quorum, is_isolated
 from hbcore.pacemaker.redundancy import can_fence
@@ -596,7 +596,7 @@ async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> t
         status: The current status. If the cluster is not idle, the actions that Pacemaker would take even without the
             change are omitted.
     """
-    idle = not status.pending and all(group.state in ("started", "stopped") for group in status.groups)
+    idle = not status.pending and all(get_worst_state(group) in ("started", "stopped") for group in status.groups)
     (_, actions), (_, baseline), patch = await asyncio.gather(
         run_scheduler("--xml-file", str(after)),
         _skip_simulation() if idle else run_scheduler("--xml-file", str(before)),

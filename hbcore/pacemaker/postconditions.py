@@ -22,7 +22,7 @@ from hbcore.model.undo import SettingKind
 from hbcore.pacemaker import history, undo
 from hbcore.pacemaker.cib import meta
 from hbcore.pacemaker.cib.constraints import is_true
-from hbcore.pacemaker.group_status import get_resource_id
+from hbcore.pacemaker.group_status import get_resource_id, get_worst_state
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import find_score_blocker, strip_clone_suffix
 
@@ -59,7 +59,7 @@ def define_goal(action: Action, before: Observation, effects: Iterable[PlannedEf
     running = {
         group.name
         for group in before.status.groups
-        if not action.group and group.state == "started" and group.kind != "fencing"
+        if not action.group and get_worst_state(group) == "started" and group.kind != "fencing"
     }
     if action.verb == UNDO_VERB:  # it may stop a group, and with it those that depend on it
         running.clear()
@@ -105,7 +105,7 @@ def _check_running(goal: ActionGoal, now: Observation) -> Iterator[Message]:
     for group in now.status.groups:
         if group.name not in goal.running or group.target_state == "stopped":
             continue
-        if group.state != "started" and not all(resource.disabled for resource in group.resources):
+        if get_worst_state(group) != "started" and not all(resource.disabled for resource in group.resources):
             yield _describe_state(group)
         elif lost := unclean.intersection(group.primaries or group.nodes):
             yield make_message("pcmk-result-unclean", group=group.name, nodes=", ".join(sorted(lost)))
@@ -113,7 +113,8 @@ def _check_running(goal: ActionGoal, now: Observation) -> Iterator[Message]:
 
 def _describe_state(group: GroupStatus) -> Message:
     reasons = group.all_reasons
-    return make_message("pcmk-result", group=group.name, state=group.state, reason=reasons[0].coded if reasons else "")
+    reason = reasons[0].coded if reasons else ""
+    return make_message("pcmk-result", group=group.name, state=get_worst_state(group), reason=reason)
 
 
 def _describe_location(name: str, nodes: Iterable[str | None]) -> Message:

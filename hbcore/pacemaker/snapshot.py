@@ -40,8 +40,13 @@ class PacemakerSnapshot(Struct, frozen=True):
 
     def get_property(self, name: str) -> str:
         """Return the value of a cluster property, or "" if it is not set."""
-        sections = self.cib.iterfind("configuration/crm_config")
-        return next((attributes.read_values(item, "cluster_property_set").get(name, "") for item in sections), "")
+        return attributes.read_property(self.cib, name)
+
+    def get_fencing_enabled(self) -> str:
+        """Return "true" or "false" as crm_mon has evaluated it, or "" if it does not say."""
+        for options in self.mon.iterfind("summary/cluster_options"):
+            return options.get("fencing-enabled", options.get("stonith-enabled", ""))
+        return ""
 
     def list_node_flags(self) -> dict[str, frozenset[str]]:
         """Return, by node, the conditions that crm_mon reports as true, such as "online" and "standby"."""

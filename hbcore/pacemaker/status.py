@@ -91,7 +91,6 @@ def build_status(
     corosync = snapshot.corosync
     context = collect_context(snapshot, operations, at)
     dc = _find_or_empty(mon, "summary/current_dc")
-    options = _find_or_empty(mon, "summary/cluster_options")
     names_by_id = {node.get("id", ""): node.get("name", "") for node in mon.iterfind("nodes/node")}
     hostname = corosync.get(LOCAL_HOSTNAME_KEY, "")
     local_node = names_by_id.get(corosync.get("Node ID", "")) or (
@@ -114,9 +113,9 @@ def build_status(
     ]
     links = list(build_links(corosync, names_by_id))
     token_s = parse_int(corosync.get(TOKEN_KEY, DEFAULT_TOKEN_MS)) / 1000
-    gaps = _find_protection_gaps(snapshot, options, groups)
+    gaps = _find_protection_gaps(snapshot, groups)
     devices = {}
-    if options.get("stonith-enabled") != "false":
+    if snapshot.get_fencing_enabled() != "false":
         devices = redundancy.map_fence_devices(snapshot, groups, context, local_node, unlisted)
     unfenceable = list[Message]()
     if not gaps and (names := [node for node, found in devices.items() if not found]):
@@ -161,12 +160,15 @@ def _build_node(
 ) -> NodeStatus:
     name = item.get("name", "")
     flags = context.node_flags[name]
+    # A guest or remote node is never `expected_up`. It fails with its container or its connection.
+    has_failed = item.get("type") == "remote" and not context.failed.isdisjoint((name, item.get("id_as_resource")))
     states: tuple[tuple[bool, NodeState, str], ...] = (
         (fence_states.get(name) == "pending", "fencing", "pcmk-node-fencing"),
         ("unclean" in flags, "unclean", "pcmk-node-unclean"),
         (name in context.silent_nodes, "unknown", "pcmk-node-silent"),
         ("pending" in flags, "joining", ""),
         ("online" not in flags and "expected_up" in flags, "offline", ""),
+        ("online" not in flags and has_failed and name not in fence_states, "offline", "pcmk-node-failed"),
         ("online" not in flags, "offline", "pcmk-node-fenced" if name in fence_states else "pcmk-node-left"),
         ("maintenance" in flags, "maintenance", "pcmk-node-maintenance"),
         ("standby_onfail" in flags, "standby", "pcmk-node-on-fail"),
@@ -319,11 +321,9 @@ def _build_alarms(causes: StopCauses, operations: Sequence[OperationRecord], at:
         yield make_alarm("pcmk-failed", text, failures[-1].at or at, resource)
 
 
-def _find_protection_gaps(
-    snapshot: PacemakerSnapshot, options: Element, groups: Sequence[GroupStatus]
-) -> list[Message]:
+def _find_protection_gaps(snapshot: PacemakerSnapshot, groups: Sequence[GroupStatus]) -> list[Message]:
     devices = [item for group in groups for item in group.resources if item.agent.startswith(STONITH_PREFIX)]
-    if options.get("stonith-enabled") == "false":
+    if snapshot.get_fencing_enabled() == "false":
         return [make_message("pcmk-gap-disabled")]
     if redundancy.has_watchdog_fencing(snapshot):
         return []

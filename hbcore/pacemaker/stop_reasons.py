@@ -263,7 +263,7 @@ def find_cluster_blocker(snapshot: PacemakerSnapshot) -> Message | None:
         return make_message("pcmk-why-no-quorum")
     has_device = cib.find("configuration/resources//*[@class='stonith']") is not None
     if (
-        options.get("stonith-enabled") == "true"
+        snapshot.get_fencing_enabled() == "true"
         and not has_device
         and not is_true(snapshot.get_property("have-watchdog"))
     ):

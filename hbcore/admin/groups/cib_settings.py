@@ -23,7 +23,7 @@ from hbcore.redact import MASK, is_secret_name
 
 # The defaults that are listed even if they are not set.
 COMMON_DEFAULTS = ("resource-stickiness", "migration-threshold", "failure-timeout", "timeout")
-# The switches that protect against a split brain. Pacemaker 3.0.2 renames stonith-enabled.
+# The switches that protect against a split brain.
 FENCING_PROPERTIES = ("stonith-enabled", "fencing-enabled", "startup-fencing")
 
 
@@ -40,10 +40,12 @@ def _list_in_scope(cib: Element, scope: SettingScope, properties: Mapping[str, O
     for name in (*values, *sorted(unset)):
         option = known.get(name, OptionInfo())
         value = MASK if is_secret_name(name) else values.get(name, "")
+        effective_name = attributes.find_effective_name(cib, name) if scope == SettingScope() else name
+        effective = value if effective_name == name else values.get(effective_name, "")
         yield SettingInfo(
             key=name,
             values=[value] if name in values else [],
-            effective=value or option.default,
+            effective=effective or option.default,
             choices=["true", "false"] if option.type == "boolean" else list(option.choices),
             defaults=scope.defaults or None,
             node=scope.node,
@@ -105,6 +107,8 @@ def _check_property(draft: CibDraft, name: str, value: str, known: Mapping[str, 
         if known:
             raise ControlError("pcmk-property-unknown", name=name[:64], closest=find_closest(name, known, 0.0))
         _warn(draft, scope.title, "pcmk-property-unverified", name=name)
+    if name in attributes.RENAMED_PROPERTIES and (other := attributes.find_effective_name(draft.cib, name)) != name:
+        _warn(draft, scope.title, "pcmk-property-renamed", name=name, other=other)
     disables_fencing = name in FENCING_PROPERTIES and value and value.lower() not in attributes.TRUE_VALUES
     if disables_fencing or (name, value) == ("no-quorum-policy", "ignore"):
         _warn(draft, scope.title, "pcmk-property-unsafe", name=name, value=value)

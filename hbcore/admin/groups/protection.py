@@ -10,7 +10,7 @@ from hbcore.config.exclusivity import classify_group
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import ClusterConfig
 from hbcore.pacemaker.cib import groups, primitives, roles
-from hbcore.pacemaker.cib.attributes import TRUE_VALUES, SettingScope
+from hbcore.pacemaker.cib.attributes import TRUE_VALUES, read_property
 
 
 def list_hbcored_notes(before: ClusterConfig, after: ClusterConfig) -> list[ConfigFinding]:
@@ -31,8 +31,7 @@ def list_pacemaker_notes(cib: Element, group: str) -> list[ConfigFinding]:
     is_exclusive, _, _ = classify_group([resource for resource in parsed if resource is not None])
     if is_device or roles.get_clone_mode(element) != "no" or not is_exclusive:
         return []
-    properties = SettingScope().read(cib)
-    enabled = properties.get("fencing-enabled") or properties.get("stonith-enabled", "true")
+    enabled = read_property(cib, "stonith-enabled") or "true"
     code = "review-fencing-enabled" if enabled.lower() in TRUE_VALUES else "review-fencing-disabled"
     return [_make_note(code, group, group=group)]
 

@@ -18,7 +18,7 @@ from hbcore.api.requests.migration import MigrationPlan
 from hbcore.host.procfs import read_text
 from hbcore.pacemaker import history, planner, snapshot, tools
 from hbcore.pacemaker.cib import attributes
-from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope
+from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY, SettingScope, read_property
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import Observation
 
@@ -53,20 +53,16 @@ def observe() -> Observation:
     return Observation.from_snapshot(asyncio.run(snapshot.capture()))
 
 
-def get_property(cib: Element, name: str) -> str:
-    return SettingScope().read(cib).get(name, "")
-
-
 def is_in_control(cib: Element | None) -> bool:
     """True if Pacemaker may start, stop or fence with this CIB."""
-    if cib is None or not (describe_primitives(cib) or get_property(cib, MIGRATION_PROPERTY)):
+    if cib is None or not (describe_primitives(cib) or read_property(cib, MIGRATION_PROPERTY)):
         return False
-    return (get_property(cib, "maintenance-mode"), get_property(cib, "stonith-enabled")) != ("true", "false")
+    return (read_property(cib, "maintenance-mode"), read_property(cib, "stonith-enabled")) != ("true", "false")
 
 
 def is_committed(cib: Element | None) -> bool:
     """True if the migration's commit has reached this CIB, whatever an administrator has set since."""
-    return cib is not None and get_property(cib, MIGRATION_PROPERTY) != MIGRATION_PASSIVE
+    return cib is not None and read_property(cib, MIGRATION_PROPERTY) != MIGRATION_PASSIVE
 
 
 def list_committed_properties(exported: Element, plan: MigrationPlan) -> dict[str, str]:
@@ -74,7 +70,7 @@ def list_committed_properties(exported: Element, plan: MigrationPlan) -> dict[st
     return {
         "maintenance-mode": "",
         "stonith-enabled": "true" if plan.uses_fencing else "false",
-        "dc-deadtime": get_property(exported, "dc-deadtime"),
+        "dc-deadtime": read_property(exported, "dc-deadtime"),
         MIGRATION_PROPERTY: "committed",
     }
 
@@ -84,7 +80,8 @@ def render(cib: Element, properties: Mapping[str, str]) -> str:
     cib = copy.deepcopy(cib)
     scope = SettingScope()
     for name, value in properties.items():
-        attributes.write_value(scope.create_element(cib), name, value, scope.set_tag)
+        effective_name = attributes.find_effective_name(cib, name)
+        attributes.write_value(scope.create_element(cib), effective_name, value, scope.set_tag)
     return ElementTree.tostring(cib, encoding="unicode")
 
 

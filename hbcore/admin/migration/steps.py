@@ -44,7 +44,7 @@ from hbcore.host.netlink import rtnetlink
 from hbcore.host.services import is_enabled_at_boot
 from hbcore.host.storage import atomic_file, migration_files
 from hbcore.model.config import ClusterConfig
-from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY
+from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY, read_property
 from hbcore.pacemaker.status import Observation
 from hbcore.paths import get_agent_state_dir, get_config_dir, get_runtime_dir, get_state_dir
 
@@ -444,7 +444,7 @@ def _finish(context: StepContext) -> None:
 
 def _clean_up(context: StepContext) -> None:
     def remove_marker() -> None:
-        if cib.get_property(current := _observe_members(context).snapshot.cib, MIGRATION_PROPERTY):
+        if read_property(current := _observe_members(context).snapshot.cib, MIGRATION_PROPERTY):
             cib.set_properties(current, {MIGRATION_PROPERTY: ""})
 
     _wait(remove_marker, TIMEOUT_S)

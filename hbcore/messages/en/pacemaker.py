@@ -62,6 +62,7 @@ MESSAGES: dict[str, str] = {
     "fenced.",
     "pcmk-node-fenced": "Fenced.",
     "pcmk-node-left": "Cluster services were stopped cleanly.",
+    "pcmk-node-failed": "The resource that runs this node, or connects to it, has failed.",
     "pcmk-node-maintenance": "The cluster does not start, stop or recover its resources.",
     "pcmk-node-on-fail": "A resource with on-fail=standby failed on it.",
     "pcmk-node-health": "Node health is red, so the cluster may keep resources off it.",

@@ -56,6 +56,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-attribute-text": "The value of {name} cannot contain control characters.",
     "pcmk-attribute-value": "`{value}` is not a valid value for {name}. Examples: {examples}.",
     "pcmk-attribute-unknown": "{name} is not a standard option, so it may have no effect. Did you mean {closest}?",
+    "pcmk-property-renamed": "{name} has no effect, because its new name, {other}, is set too.",
     "pcmk-attribute-overridden": "{name} is also set in {sets}, which is not changed and may take precedence.",
     "tui-wizard-meta": "A meta attribute of Pacemaker. Leave it empty to use the default.",
     # Cluster properties, defaults and node attributes

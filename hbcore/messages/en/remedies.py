@@ -77,7 +77,7 @@ MESSAGES: dict[str, str] = {
     "--rollback",
     "remedy-alarm-migration-committed": "If it was interrupted, resume it with `hbctl cluster migrate pacemaker`",
     "remedy-pcmk-why-no-device": "Configure a fence device, or disable fencing (only for tests without shared data): "
-    "`crm_attribute --name stonith-enabled --update false`",
+    "`crm_attribute --name stonith-enabled --update false`. From Pacemaker 3.0.2 on, the name is fencing-enabled",
     # Groups
     "remedy-alarm-disk-in-use": "Run `hbctl group stop {group}`, release the disk on {node}, and check the file "
     "system before you start the group",

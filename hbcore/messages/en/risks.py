@@ -37,7 +37,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
     "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE`. Give a script a status "
     "action, then run `hbctl resource edit RESOURCE --has-status true`",
-    "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`",
+    "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`. From "
+    "Pacemaker 3.0.2 on, the name is fencing-enabled",
     "risk-fix-fencing-stopped": "find the cause with `hbctl status`",
     "risk-add-stonith": "add a fence device with `{command}`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "

@@ -21,6 +21,17 @@ MANAGED_PROPERTIES = ("dc-version", "cluster-infrastructure", "cluster-name", "l
 # `hbctl cluster migrate pacemaker` keeps this cluster property until it is complete, and this value until it commits.
 MIGRATION_PROPERTY, MIGRATION_PASSIVE = "hbtui-migration", "passive"
 TRUE_VALUES = ("true", "on", "yes", "y", "1")  # crm_str_to_boolean()
+# The new name of each cluster property that Pacemaker 3.0.2 has renamed (lib/common/options.c). It accepts both, and
+# prefers the new one. Earlier releases ignore that, so we write the old one.
+RENAMED_PROPERTIES = {
+    "stonith-enabled": "fencing-enabled",
+    "stonith-action": "fencing-action",
+    "stonith-timeout": "fencing-timeout",
+    "stonith-watchdog-timeout": "fencing-watchdog-timeout",
+    "stonith-max-attempts": "fencing-max-attempts",
+    "fence-reaction": "fencing-reaction",
+}
+_RENAMING_FEATURE_SET = (3, 20, 5)  # CRM_FEATURE_SET of Pacemaker 3.0.2
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9_.-]")
 _SECTIONS = {"": "crm_config", "resource": "rsc_defaults", "operation": "op_defaults"}
 
@@ -84,6 +95,26 @@ def describe_settings(cib: Element) -> dict[str, list[str]]:
         for scope in list_scopes(cib)
         if (values := scope.read(cib))
     }
+
+
+def read_property(cib: Element, name: str) -> str:
+    """Return the value of a cluster property, or "" if it is not set. A renamed one may be given by either name."""
+    return _read_properties(cib).get(find_effective_name(cib, name), "")
+
+
+def find_effective_name(cib: Element, name: str) -> str:
+    """Return the name under which Pacemaker reads a cluster property from this CIB."""
+    for old, new in RENAMED_PROPERTIES.items():
+        if name in (old, new):
+            feature_set = tuple(map(int, re.findall(r"\d+", cib.get("crm_feature_set", ""))))
+            return new if feature_set >= _RENAMING_FEATURE_SET and new in _read_properties(cib) else old
+    return name
+
+
+def _read_properties(cib: Element) -> dict[str, str]:
+    scope = SettingScope()
+    element = scope.find_element(cib)
+    return {} if element is None else read_values(element, scope.set_tag)
 
 
 def read_values(parent: Element, tag: str = META) -> dict[str, str]:

@@ -62,6 +62,45 @@ def wait_for_change(group: str, *effects: PlannedEffect, timeout_s: float = 120.
 # -- Health ------------------------------------------------------------------------------------------------------------
 
 
+def inject(c: SteppedCluster, *results: str) -> None:
+    """Record the results of operations, without letting the scheduler react."""
+    c.run(f"crm_simulate -x {c.path} {' '.join(f'--op-inject {result}' for result in results)} --save-input {c.path}")
+
+
+@pytest.mark.parametrize("member", [primitive("web"), APP], ids=["primitive", "group"])
+def test_clone_is_down_only_without_a_serving_instance(c: SteppedCluster, member: str) -> None:
+    c.start(f'<clone id="all">{member}</clone>')
+    inject(c, "web_monitor_10000@c=7")
+    clone = c.read_group("all")
+    assert (clone.state, clone.started_instances) == ("started", 2)
+    assert list_problems(c) == {"pcmk-instances": "warning", "pcmk-failed": "warning"}
+    inject(c, "web_monitor_10000@a=7", "web_monitor_10000@b=7")
+    assert c.read_group("all").is_down
+
+
+@pytest.mark.parametrize(("failure", "is_down"), [("db_monitor_10000@c=1", False), ("db_monitor_11000@a=9", True)])
+def test_promotable_clone_serves_only_through_its_primary(c: SteppedCluster, failure: str, is_down: bool) -> None:
+    c.start(DB)
+    inject(c, failure)
+    assert c.read_group("dbs").is_down is is_down
+    assert ("critical" in list_problems(c).values()) is is_down
+
+
+def test_instance_that_cannot_stop_is_reported_and_fails_a_command(c: SteppedCluster) -> None:
+    c.start(f'<clone id="all">{primitive("web")}</clone>')
+    c.run("crm_standby --node c --update on")
+    inject(c, "web_stop_0@c=1")
+    assert c.read_group("all").state == "started" and "pcmk-instances" in list_problems(c)
+    assert not wait_for_change("all").ok
+
+
+def test_failed_guest_node_has_not_stopped_cleanly(c: SteppedCluster) -> None:
+    c.start(primitive("vm", more=meta("guest", "remote-node", "guest1")))
+    inject(c, "vm_monitor_10000@a=7")
+    (guest,) = (node for node in c.read_status().nodes if node.name == "guest1")
+    assert [reason.code for reason in guest.reasons] == ["pcmk-node-failed"]
+
+
 @pytest.mark.parametrize(
     ("shared", "expected"),
     [

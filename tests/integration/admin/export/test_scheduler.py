@@ -25,6 +25,7 @@ from hbcore.api.requests.migration import MigrationPlan
 from hbcore.config.load import load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.timing import PROFILES
+from hbcore.pacemaker.cib.attributes import read_property
 from hbcore.pacemaker.tools import parse_xml
 from tests.support.config.export import export, render_fencing, write_cluster
 from tests.support.pacemaker.file_cluster import CibFile, locate_resource
@@ -363,4 +364,4 @@ def test_exported_cib_can_be_committed_as_it_is(tmp_path: Path, monkeypatch: pyt
     path = CibFile(tmp_path, monkeypatch).path
     path.write_text(export(write_cluster(tmp_path, SAME_NODE, fenced(2))).files["cib.xml"].text)
     migration_cib.set_properties(migration_cib.parse(path.read_text()), {"dc-deadtime": "7s"})
-    assert migration_cib.get_property(migration_cib.parse(path.read_text()), "dc-deadtime") == "7s"
+    assert read_property(migration_cib.parse(path.read_text()), "dc-deadtime") == "7s"
