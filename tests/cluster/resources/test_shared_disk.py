@@ -372,6 +372,14 @@ def test_mount_to_which_another_user_links_the_mount_point_is_left_alone(tmp_pat
         assert (c.starts(), c.fence_count()) == (["node1"], 0)
 
 
+@pytest.mark.slow
+def test_disk_is_not_claimed_through_a_link_that_another_user_can_replace(tmp_path: Path) -> None:
+    with running_pair(tmp_path) as (c, disk):
+        until(lambda: is_claimed(c, "node2"))
+        assert c.run("node2", "chown", "--no-dereference", "nobody", DISK).code == 0
+        until(lambda: is_free(disk.devices["node2"]))
+
+
 @pytest.mark.parametrize("operation", ["status", "start"])
 def test_operation_fails_only_if_the_mount_is_certainly_another_device(
     tmp_path: Path, operation: Literal["status", "start"]
