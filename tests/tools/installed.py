@@ -98,6 +98,7 @@ class PackageManager(NamedTuple):
 # No Red Hat system is available where this runs, so Debian's dnf and rpm substitute for one. Their database does not
 # list the system's own packages, so a dummy package provides the dependencies.
 DNF = "dnf -q -y --disablerepo=* --releasever=9"
+LOUD_DNF = DNF.replace(" -q", "")  # -q hides what the package prints
 RPM_SETUP = """
 apt-get update -q && apt-get install -q -y --no-install-recommends python3 dnf rpm
 printf '%s\\n' 'Name: base' 'Version: 9' 'Release: 1' 'Summary: the system' 'License: none' 'BuildArch: noarch' \\
@@ -153,9 +154,9 @@ PACKAGE_MANAGERS = {
         ("bookworm", "bookworm"),
         RPM_SETUP,
         f"{DNF} install {{}}",
-        f"{DNF} upgrade {{}}",
+        f"{LOUD_DNF} upgrade {{}}",
         SWAP_PYTHON,
-        f"{DNF.replace(' -q', '')} remove hbtui",  # -q hides what the package prints
+        f"{LOUD_DNF} remove hbtui",
         "/var/lib/hbcore haclient haviewer",
     ),
 }
