@@ -76,5 +76,6 @@ def test_lost_owner_is_not_rebuilt_while_its_group_may_be_running(admin: Worksta
     # This is refused until an address probe has gone unanswered.
     until(lambda: node1.execute("hbctl fence confirm node2 --yes").returncode == 0, TIMEOUT_S)
     node2.boot()
+    node2.run("systemctl start --no-block hbcored")  # it keeps failing until it has a configuration
     node1.run("hbctl node add node2 --yes && hbctl maintenance off --yes")
     until(admin.network.fetch_page, TIMEOUT_S)

@@ -256,7 +256,7 @@ class Container:
         """Delete what a reinstallation would lose: the configuration, the state and the gates. It must be off."""
         for directory in ("etc/ha.d", "var/lib/hbcore"):  # they stay, because they may hide those of this machine
             subprocess.run(["find", self.disk / directory, "-mindepth", "1", "-delete"], check=True)
-        for pattern in ("*.wants/hbcored.service", "*.d/zz-hbcored-*.conf"):
+        for pattern in ("*.wants/hbcored.*", "*.d/zz-hbcored-*.conf"):
             for path in (self.disk / "etc/systemd/system").glob(pattern):
                 path.unlink()
 

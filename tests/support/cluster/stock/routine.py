@@ -335,7 +335,7 @@ def rebuild_lost_standby(c: StockCluster) -> None:
         c.node2.power_off()
         c.node2.erase_cluster_files()
         c.node2.boot()
-        c.run(c.node2, change_uid.format(uid, OTHER_UID))
+        c.run(c.node2, f"systemctl stop {_format_units(c)} 'postgresql@*'; {change_uid.format(uid, OTHER_UID)}")
         assert "hbctl group test" in c.run(c.node1, f"{add} --yes").splitlines()[-1]
         c.wait_healthy()
     c.observer.forget_duplicates()  # they ran on their local disks
