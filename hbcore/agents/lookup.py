@@ -47,7 +47,7 @@ UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
         SYSV_UNIT_DIR,
     )
 )
-# The names of the same service on Red Hat, on Debian and upstream.
+# The names of the same service on Red Hat, on Debian and upstream. Only for suggestions in place of a missing agent.
 SERVICE_ALIASES: tuple[tuple[str, ...], ...] = (
     ("httpd", "apache2", "apache"),
     ("mysql", "mysqld", "mariadb"),
@@ -266,11 +266,17 @@ def map_units(groups: Iterable[GroupDef], paths: AgentPaths) -> dict[Resource, s
     return units
 
 
-def list_similar_units(resource: Resource) -> list[str]:
-    """Return the names that a unit for the same service as the resource might have."""
-    if resource.agent == "systemd":
-        return [resource.kind]
-    return [f"{name}.service" for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name]
+def may_have_other_starter(resource: Resource, paths: AgentPaths) -> bool:
+    """True for a service that an OCF agent or a custom script starts, so that no unit is known to stand for it.
+
+    A unit with a similar name proves nothing: it may run the same program, or a daemon that the agent only configures.
+    """
+    if not resource.is_service or resource.is_storage or resource.is_route or resource.policy.per_node:
+        return False
+    agent = find_agent(resource, paths)
+    if isinstance(agent, MissingAgent) or find_unit_name(agent):
+        return False
+    return agent.kind in (AgentClass.OCF, AgentClass.HEARTBEAT)
 
 
 def list_drop_ins() -> dict[str, Path]:
@@ -314,7 +320,7 @@ def find_script(
     )
 
 
-def list_service_names(kind: str) -> tuple[str, ...]:
+def _list_service_names(kind: str) -> tuple[str, ...]:
     """Return `kind`, followed by the other names under which distributions install the same service."""
     aliases = next((names for names in SERVICE_ALIASES if kind.lower() in names), ())
     return (kind, *(name for name in aliases if name != kind))
@@ -322,7 +328,7 @@ def list_service_names(kind: str) -> tuple[str, ...]:
 
 def _suggest_script(kind: str, directories: list[Path]) -> str:
     installed = [name for directory in directories for name in iter_executables(directory)]
-    for name in list_service_names(kind)[1:]:
+    for name in _list_service_names(kind)[1:]:
         if name in installed:
             return name
     by_lowercase = {name.lower(): name for name in installed}
@@ -331,7 +337,7 @@ def _suggest_script(kind: str, directories: list[Path]) -> str:
 
 
 def _suggest_unit(kind: str, unit_dirs: tuple[Path, ...]) -> str:
-    for name in list_service_names(kind):
+    for name in _list_service_names(kind):
         if any((directory / f"{name}.service").exists() for directory in unit_dirs):
             return f"{name}.service"
     return ""

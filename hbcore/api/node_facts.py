@@ -15,6 +15,9 @@ MAX_TEXT_CHARS = 1000
 BoundedText = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
 BoundedTextList = Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)]
 BoundedInt = Annotated[int, Meta(ge=0, le=2**32)]
+BoundedIntList = Annotated[list[BoundedInt], Meta(max_length=MAX_ITEMS)]
+AccountKind = Literal["user", "group"]
+UncheckedSubject = Literal["config", "daemon", "network", "port", "systemd", "init", "starter", "sets", "root"]
 
 
 class ClockReply(msgspec.Struct, frozen=True):
@@ -37,7 +40,7 @@ class ConfigProblemFact(msgspec.Struct, frozen=True):
 
 
 class ServiceFact(msgspec.Struct, frozen=True):
-    """A system service that a group manages. `unit` is its systemd unit or, without systemd, its program name."""
+    """A system service that a group manages. `unit` is its systemd unit or, without systemd, its init script."""
 
     group: BoundedText
     resource: BoundedText
@@ -60,10 +63,12 @@ class HeldGroupFact(msgspec.Struct, frozen=True):
     failback_node: BoundedText
 
 
-class UserFact(msgspec.Struct, frozen=True):
+class Account(msgspec.Struct, frozen=True):
+    """An entry of a node's user or group database."""
+
+    kind: AccountKind
     name: BoundedText
-    uid: BoundedInt
-    gid: BoundedInt
+    id: BoundedInt
 
 
 class OccupiedPort(msgspec.Struct, frozen=True):
@@ -73,27 +78,46 @@ class OccupiedPort(msgspec.Struct, frozen=True):
     program: BoundedText
 
 
-class BlockedPort(msgspec.Struct, frozen=True):
-    """A port on which the firewall chain `chain` drops a peer's heartbeats (UDP) or tunnel connections (TCP)."""
+class FailedConnection(msgspec.Struct, frozen=True):
+    """An address of a peer, from which its heartbeats arrive, but whose TCP port accepts no connection."""
 
-    interface: BoundedText
+    peer: BoundedText
+    address: BoundedText
     port: BoundedInt
-    chain: BoundedText
-    protocol: Literal["udp", "tcp"] = "udp"
+    reason: BoundedText
 
 
-class UnknownFileOwner(msgspec.Struct, frozen=True):
-    """A UID that owns files in a group's file system, and is either unknown on the node or `nobody`."""
+class MountFact(msgspec.Struct, frozen=True):
+    """A file system of a group, and the IDs other than root's that own its mount point and its top two levels.
+
+    Attributes:
+        group: The group's display name.
+        path: The mount point, or the resource's name if the configuration does not tell.
+        scan: "unmounted" if the node does not have it mounted, and "partial" if some files could not be listed.
+        uids: The user IDs that were found.
+        gids: The group IDs.
+        is_nfs: It is mounted over NFS, which shows an unmapped owner as `nobody`.
+    """
 
     group: BoundedText
     path: BoundedText
-    uid: BoundedInt
+    scan: Literal["unmounted", "partial", "complete"] = "unmounted"
+    uids: BoundedIntList = []
+    gids: BoundedIntList = []
+    is_nfs: bool = False
+
+
+class UncheckedFact(msgspec.Struct, frozen=True):
+    """Something that could not be determined. `names` lists the peers or resources that it concerns, if any."""
+
+    subject: UncheckedSubject
+    names: BoundedText = ""
 
 
 class ConfigFileDigest(msgspec.Struct, frozen=True):
     """A truncated digest of a configuration file, for comparing the file between nodes.
 
-    The digest of authkeys is deliberately too short to verify a guessed key.
+    The digest of authkeys is deliberately too short to verify a guessed key. That of an unreadable file is "".
     """
 
     name: BoundedText
@@ -122,22 +146,21 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
         macs: Its MAC addresses.
         pings: The configured ping nodes.
         services: The managed services that are enabled at boot or running.
-        users: The accounts that those services may run as.
         managers: Other cluster managers.
         held_groups: The groups whose virtual IPs are on the node, whoever added them.
         occupied_ports: The heartbeat ports that other programs hold.
-        blocked_ports: The required ports that the firewall blocks.
+        failed_connections: The peers' addresses to which a TCP connection failed.
         links: The heartbeat links in hbcored's status.
         daemon_running: Whether hbcored is running.
         local_groups: The groups that hbcored has on this node, in any state.
-        enabled_at_boot: Whether hbcored is enabled at boot; always True without systemd.
+        enabled_at_boot: Whether hbcored is enabled at boot; also True if that is in `unchecked`.
         alarms: The codes of hbcored's alarms.
         critical_incidents: The titles of the critical incidents that hbcored sees.
         files: The digests of the configuration files.
-        unknown_owners: The unknown owners of files in the groups' file systems.
+        mounts: The groups' file systems; none on a witness.
         audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
         large_set: The table and name of an nftables set that is large enough to delay heartbeats, or "".
-        unchecked: What could not be inspected: "daemon", "firewall" or "systemd".
+        unchecked: What could not be determined. The other fields prove nothing about it.
     """
 
     node: BoundedText
@@ -152,11 +175,10 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     macs: BoundedTextList = []
     pings: BoundedTextList = []
     services: Annotated[list[ServiceFact], Meta(max_length=MAX_ITEMS)] = []
-    users: Annotated[list[UserFact], Meta(max_length=MAX_ITEMS)] = []
     managers: Annotated[list[ClusterManagerFact], Meta(max_length=MAX_ITEMS)] = []
     held_groups: Annotated[list[HeldGroupFact], Meta(max_length=MAX_ITEMS)] = []
     occupied_ports: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []
-    blocked_ports: Annotated[list[BlockedPort], Meta(max_length=MAX_ITEMS)] = []
+    failed_connections: Annotated[list[FailedConnection], Meta(max_length=MAX_ITEMS)] = []
     links: Annotated[list[LinkFact], Meta(max_length=MAX_ITEMS)] = []
     daemon_running: bool = False
     local_groups: BoundedTextList = []
@@ -164,7 +186,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     alarms: Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)] = []
     critical_incidents: BoundedTextList = []
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
-    unknown_owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
+    mounts: Annotated[list[MountFact], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
     large_set: BoundedText = ""
-    unchecked: BoundedTextList = []
+    unchecked: Annotated[list[UncheckedFact], Meta(max_length=MAX_ITEMS)] = []

@@ -115,6 +115,8 @@ class Fault(NamedTuple):
 
 
 SYNTAX_ERROR = "echo Syntax error on line 12 of /etc/httpd.conf; exit 1"
+ENABLE_AT_BOOT = """cd /etc; rm -f rc[2-5].d init.d; mkdir -p rc3.d init.d; cp ha.d/resource.d/httpd init.d
+ln -sf /etc/init.d/httpd ha.d/resource.d/httpd; ln -s ../init.d/httpd rc3.d/S01httpd"""
 BOTH = "both"
 UNBLOCK = "nft delete table inet w"
 OCCUPY_PORT = """pkill hbcored; sleep 1
@@ -146,11 +148,8 @@ FAULTS = [
     Fault("service", "An operator stopped the group.", "hbctl group stop 192.168.100.100 --yes", "stopped by operator"),
     Fault("service", "An operator moved the group.", "hbctl group move 192.168.100.100 node2 --yes", "by operator"),
     Fault("service", "The node is in standby.", "hbctl standby --yes", "in standby"),
-    Fault("service", "The service is enabled at boot.", "cd /etc && rm -f rc[2-5].d && mkdir rc3.d && "
-          "ln -s ../init.d/httpd rc3.d/S01httpd", "at boot", undo="rm -r /etc/rc3.d"),
-    Fault("service", "The service was started manually on node2.",
-          "cp /bin/sleep /run/apache2; /run/apache2 900 >/dev/null 2>&1 &",
-          "apache2", "node2", "node2"),
+    Fault("service", "The service's init script is enabled at boot.", ENABLE_AT_BOOT, "enabled at boot",
+          undo="rm -r /etc/rc3.d /etc/ha.d/resource.d/httpd"),
     Fault("link", "All heartbeats are cut.", 'lab:cut {"what": "heartbeats"}', "sends no heartbeats|is unreachable"),
     Fault("link", "Heartbeats are cut from node1 to node2.", 'lab:cut {"what": "heartbeats", "from": "node1"}',
           "does not receive them"),
@@ -227,7 +226,7 @@ FAULTS = [
           "node2", "node2",
           undo="pkill python3"),
     Fault("port", "The firewall blocks TCP connections from the peer.", block_port(694, "tcp"), "firewall",
-          command=("hbctl", "doctor"), undo=UNBLOCK),
+          observer="node2", command=("hbctl", "doctor"), undo=UNBLOCK),
     Fault("port", "keepalived is also running.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
           "keepalived"),
 ]  # fmt: skip
@@ -332,7 +331,7 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
             ):
                 shutil.copy2(path, node_path)
                 changed = True
-        run_shell(cluster, node, "pkill apache2; pkill keepalived; true")
+        run_shell(cluster, node, "pkill keepalived; true")
         if not cluster.pids(node, "hbcore"):
             run_shell(cluster, node, f"setsid {' '.join(HBCORED)} </dev/null >>/var/log/hbcored.err 2>&1 &")
         elif changed:

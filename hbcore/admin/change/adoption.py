@@ -263,8 +263,8 @@ class _AdoptionPlanner:
             return
         if (ref, node) in self._unknown:
             yield make_warning("adopt-state-unknown")
-        if copy.similar_units:
-            yield make_warning("adopt-similar-units", units=" ".join(copy.similar_units))
+        if copy.is_unit_unknown:
+            yield replace(make_warning("adopt-unit-unknown"), severity="note")
         if not self._is_surplus(ref, node):
             return
         if owner is None:

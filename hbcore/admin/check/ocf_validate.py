@@ -68,6 +68,9 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
                 return
             async with semaphore:
                 reason = await _run_validation(agent, resource, env, Path(temp_dir), search_paths.ocf_root)
+            if reason is None:
+                findings.note(group.location.line, "agent-validation-unchecked", resource=resource.name)
+                return
             if any(ip in reason.split() for ip in _list_provided_addresses(group, resource)):
                 return
             # Ignore complaints about paths on a file system that is mounted only while its group runs.
@@ -97,10 +100,12 @@ def _list_provided_addresses(group: GroupDef, resource: Resource) -> list[str]:
 
 async def _run_validation(
     agent: ResolvedAgent, resource: Resource, env: Mapping[str, str], temp_dir: Path, ocf_root: Path
-) -> str:
-    """Run `validate-all` for one resource. Return the agent's complaint about its configuration, or ""."""
+) -> str | None:
+    """Run `validate-all` for one resource. Return the agent's complaint or "", or None if it did not finish."""
     ocf_env = ocf.build_environment(agent.name, resource.instance_name, agent.args, TIMEOUT_NS, temp_dir, ocf_root)
     result = await ScriptRun(agent.path, agent.kind, (), "validate-all", {**env, **ocf_env}).execute(TIMEOUT_NS)
+    if result.exit_code is None or result.exit_code < 0:
+        return None
     if result.exit_code not in CONFIG_ERROR_EXIT_CODES:
         return ""
     match = REASON_PATTERN.search(result.output)

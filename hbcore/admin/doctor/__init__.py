@@ -1,5 +1,8 @@
 """`hbctl doctor`: collect facts about a node and diagnose its problems.
 
 `collect` inspects this host and returns its `NodeFacts`. The pure functions in `rules` turn the facts of one node, or
-of a pair, into findings with suggested fixes. `examine` runs in the client, and applies both to several nodes.
+of a pair, into findings with suggested fixes. `owners` does both for the accounts that own files on shared disks.
+`examine` runs in the client, and applies all of them to several nodes.
+
+A rule that cannot decide yields a note whose code begins with "dr-unchecked-". It is never silent.
 """

@@ -1,48 +1,50 @@
 """Collect the facts about this node for `hbctl doctor`.
 
-Every probe is read-only and limited in time and size. What cannot be determined is listed in `NodeFacts.unchecked` or
-omitted, never guessed. The `root` arguments give the directory that contains /proc, /sys and /etc.
+Every probe is read-only and limited in time and size. What cannot be determined is listed in `NodeFacts.unchecked`,
+and never guessed. The `root` arguments give the directory that contains /proc, /sys and /etc.
 """
 
 from __future__ import annotations
 
-import asyncio
+import errno
 import hashlib
 import os
-import pwd
+import socket
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
 from hbcore.admin.check import preflight
 from hbcore.admin.check.report import check_directory
-from hbcore.admin.firewall import list_required_packets
-from hbcore.agents.lookup import list_service_names, list_similar_units
+from hbcore.admin.doctor.owners import scan_mounts
+from hbcore.agents.lookup import AgentPaths, map_units, may_have_other_starter
 from hbcore.api.analysis.incidents import list_incidents
 from hbcore.api.client.public import ControlError
 from hbcore.api.node_facts import (
     MAX_ITEMS,
     MAX_TEXT_CHARS,
-    BlockedPort,
     ClusterManagerFact,
     ConfigFileDigest,
     ConfigProblemFact,
+    FailedConnection,
     HeldGroupFact,
     LinkFact,
     NodeFacts,
     OccupiedPort,
     ServiceFact,
-    UnknownFileOwner,
-    UserFact,
+    UncheckedFact,
 )
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.config.edit.ha_cf_edit import rename_interfaces
 from hbcore.config.load import CONFIG_FILES, load_config, parse_draft
-from hbcore.config.mounts import iter_mounts
-from hbcore.host.firewall import inspect_nftables, large_sets
+from hbcore.host.firewall import large_sets
 from hbcore.host.net import procfs_net
-from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_mounts, list_processes, read_text
+from hbcore.host.netlink.routes import find_own_source
+from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_processes, read_text
 from hbcore.host.services import (
     has_runlevel_link,
     has_systemd,
@@ -50,13 +52,14 @@ from hbcore.host.services import (
     query_units,
 )
 from hbcore.messages import format_message
-from hbcore.model.config import ClusterConfig, Problem, Severity
+from hbcore.model.config import ClusterConfig, GroupDef, Problem, Severity
 from hbcore.model.keys import TUNNEL_FILES
 
 QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
-NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
-SUGGESTIONS = ("drbd-check-ping-interval",)
+MAX_CONCURRENT_CONNECTIONS = 32
+# The notes of `hbctl config check` that suggest a fix, or say that something was not checked.
+REPORTED_NOTES = ("drbd-check-ping-interval", "disk-not-verified", "agent-validation-unchecked")
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
     "corosync",
@@ -68,90 +71,108 @@ OTHER_CLUSTER_MANAGERS = (
     "rgmanager",
 )
 MANAGER_PROCESSES = {"pacemaker": "pacemakerd"}  # those that are not named after their unit
-# Service accounts that are not named after their service, on Debian, Red Hat and SUSE.
-SERVICE_USERS = {
-    "httpd": ("www-data", "wwwrun"),
-    "nginx": ("www-data",),
-    "named": ("bind",),
-    "slapd": ("openldap",),
-    "squid": ("proxy",),
-    "exim": ("Debian-exim",),
-    "nfs": ("nobody", "rpcuser", "statd"),
-    "rsyslog": ("syslog",),
-}
 
 
 def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     """Inspect this node and the configuration in `config_dir`. May block for a few seconds."""
-    uname = os.uname().nodename
     node = preflight.get_local_node_name()
     checked = check_directory(config_dir, node)
     config = checked.config or load_config(config_dir).config
-    if config is not None and node in config.witnesses:
-        config = preflight.strip_server_duties(config)
     problems = [item for item in checked.problems if item.code != "alarm-unit-enabled"]  # `services` has them all
-    unchecked: list[str] = []
     status, daemon_error = _query_status()
-    if daemon_error not in ("", "no-daemon"):
-        unchecked.append("daemon")
-    processes = dict(list_processes(root))
-    local_ips = sorted(procfs_net.list_local_addresses(root / "proc"))
-    display_names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
-    services: list[ServiceFact] = []
-    managers = [ClusterManagerFact(name, True) for name in _list_running_managers(set(processes.values()))]
-    is_enabled = True
-    try:
-        services = list(find_managed_services(config, root, set(processes.values()))) if config else []
-        managers = list(find_other_managers(root, set(processes.values())))
-        is_enabled = not has_systemd(root) or is_enabled_at_boot("hbcored.service")
-    except OSError:
-        unchecked.append("systemd")
-    alarms = status.alarms if status else []
-    incidents = list_incidents(status) if status else []
-    base_facts = NodeFacts(
+    processes = {name for _, name in list_processes(root)}
+    facts = NodeFacts(
         node=node,
-        uname=uname,
+        uname=os.uname().nodename,
         config_dir=str(config_dir),
         has_config_dir=config_dir.exists(),
         problems=convert_problems(config_dir, problems),
         resolved_addresses=resolve_hostname(node),
-        addresses=local_ips[:MAX_ITEMS],
+        addresses=sorted(procfs_net.list_local_addresses(root / "proc"))[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
-        managers=managers,
-        services=services[:MAX_ITEMS],
         daemon_running=daemon_error != "no-daemon",
-        enabled_at_boot=is_enabled,
         files=list(compute_file_digests(config_dir)),
-        unchecked=unchecked,
-        local_groups=[display_names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS]
-        if status
-        else [],
-        alarms=[alarm.code for alarm in alarms][:MAX_ITEMS],
-        critical_incidents=[str(item.title.text) for item in incidents if item.state == "critical"][:MAX_ITEMS],
-        audited=is_netfilter_audited(root, set(processes.values())),
-        links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
-        if status
-        else [],
+        audited=os.geteuid() == 0 and is_netfilter_audited(root, processes),
     )
+    if os.geteuid() != 0:
+        facts = _add_unchecked(facts, UncheckedFact("root"))
+    if status is not None:
+        facts = _add_status(facts, status, config)
+    elif facts.daemon_running:
+        facts = _add_unchecked(facts, UncheckedFact("daemon"))
+    if config is not None and node in config.witnesses:
+        config = preflight.strip_server_duties(config)
+    facts = _add_services(facts, config, root, processes)
     if config is None:
-        return base_facts
-    ports = {link.port for link in config.links if link.is_network}
-    required_packets = list_required_packets(config, set(local_ips))
-    ruleset = asyncio.run(inspect_nftables.read_ruleset())
-    large_set = _find_large_set(config, node)
-    if ruleset is None or large_set is None:
-        unchecked.append("firewall")
-    config_facts = {
-        "nodes": list(config.nodes),
-        "pings": list(config.pings),
-        "users": list(find_service_users(config))[:MAX_ITEMS],
-        "held_groups": list(find_held_groups(config, node, set(local_ips)))[:MAX_ITEMS],
-        "unknown_owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
-        "occupied_ports": [] if status else list(find_occupied_ports(root, ports)),
-        "large_set": large_set or "",
-        "blocked_ports": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
-    }
-    return NodeFacts(**{name: getattr(base_facts, name) for name in base_facts.__struct_fields__} | config_facts)
+        return _add_unchecked(facts, UncheckedFact("config"))
+    facts = replace(
+        facts,
+        nodes=list(config.nodes),
+        pings=list(config.pings),
+        held_groups=list(find_held_groups(config, node, procfs_net.list_local_addresses(root / "proc")))[:MAX_ITEMS],
+        mounts=scan_mounts(config.groups, root)[:MAX_ITEMS],
+    )
+    return _add_large_set(_add_ports(facts, config, status, root), config)
+
+
+def _add_unchecked(facts: NodeFacts, item: UncheckedFact) -> NodeFacts:
+    return replace(facts, unchecked=[*facts.unchecked, replace(item, names=item.names[:MAX_TEXT_CHARS])])
+
+
+def _add_status(facts: NodeFacts, status: ClusterStatus, config: ClusterConfig | None) -> NodeFacts:
+    names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
+    critical = [incident for incident in list_incidents(status) if incident.state == "critical"]
+    return replace(
+        facts,
+        local_groups=[names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS],
+        alarms=[alarm.code for alarm in status.alarms][:MAX_ITEMS],
+        critical_incidents=[str(incident.title.text) for incident in critical][:MAX_ITEMS],
+        links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS],
+    )
+
+
+def _add_services(facts: NodeFacts, config: ClusterConfig | None, root: Path, processes: set[str]) -> NodeFacts:
+    """Add what runs or starts at boot: the resources' own services, other cluster managers, and hbcored."""
+    groups = config.groups if config else ()
+    paths = AgentPaths(Path(facts.config_dir), init_dir=root / "etc/init.d")
+    if names := [item.name for group in groups for item in group.resources if may_have_other_starter(item, paths)]:
+        facts = _add_unchecked(facts, UncheckedFact("starter", ", ".join(dict.fromkeys(names))))
+    if not has_systemd(root):
+        facts = _add_unchecked(facts, UncheckedFact("init"))
+    try:
+        return replace(
+            facts,
+            services=list(find_managed_services(groups, paths, root))[:MAX_ITEMS],
+            managers=list(find_other_managers(root, processes)),
+            enabled_at_boot=not has_systemd(root) or is_enabled_at_boot("hbcored.service"),
+        )
+    except OSError:
+        managers = [ClusterManagerFact(name, True) for name in _list_running_managers(processes)]
+        return _add_unchecked(replace(facts, managers=managers), UncheckedFact("systemd"))
+
+
+def _add_ports(facts: NodeFacts, config: ClusterConfig, status: ClusterStatus | None, root: Path) -> NodeFacts:
+    """Connect to each peer that is up. Whether UDP arrives is shown by hbcored's heartbeats, and so by its alarms."""
+    ports = sorted({link.port for link in config.links if link.is_network})
+    if not facts.daemon_running:
+        facts = replace(facts, occupied_ports=list(find_occupied_ports(root, set(ports))))
+        return _add_unchecked(facts, UncheckedFact("network"))
+    if status is None:  # `unchecked` already has the daemon
+        return facts
+    addresses = {peer.name: peer.addresses for peer in status.nodes if peer.state != "offline" and peer.addresses}
+    if absent := [name for name in config.nodes if name != facts.node and name not in addresses]:
+        facts = _add_unchecked(facts, UncheckedFact("port", ", ".join(absent)))
+    return replace(facts, failed_connections=find_failed_connections(addresses, ports)[:MAX_ITEMS])
+
+
+def _add_large_set(facts: NodeFacts, config: ClusterConfig) -> NodeFacts:
+    """Add an nftables set that could delay this node's guard."""
+    if not any(group.is_gated and facts.node in group.prefer for group in config.groups):
+        return facts
+    try:
+        return replace(facts, large_set=large_sets.find_large_set()[:MAX_TEXT_CHARS])
+    except OSError:
+        return _add_unchecked(facts, UncheckedFact("sets"))
 
 
 def collect_pacemaker_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
@@ -159,13 +180,13 @@ def collect_pacemaker_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     status, _ = _query_status()
     uname = os.uname().nodename
     node = status.node if status else uname
-    unchecked = []
+    unchecked = [] if os.geteuid() == 0 else [UncheckedFact("root")]
     managers = [ClusterManagerFact("hbcored", False)] if os.path.exists(config_dir / "ha.cf") else []
     try:
         found = find_other_managers(root, {name for _, name in list_processes(root)})
         managers += [manager for manager in found if manager.name not in ("corosync", "pacemaker")]
     except OSError:
-        unchecked.append("systemd")
+        unchecked.append(UncheckedFact("systemd"))
     return NodeFacts(
         node=node,
         uname=uname,
@@ -181,10 +202,10 @@ def collect_pacemaker_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
 
 
 def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
-    """Convert the errors and warnings of `hbctl config check` to facts, and drop its notes except for `SUGGESTIONS`."""
+    """Convert the errors and warnings of `hbctl config check` to facts, and its `REPORTED_NOTES`."""
     converted = []
     for problem in problems:
-        if problem.severity is Severity.NOTE and problem.code not in SUGGESTIONS:
+        if problem.severity is Severity.NOTE and problem.code not in REPORTED_NOTES:
             continue
         location = f"{config_dir / problem.location.file}" + (
             f":{problem.location.line}" if problem.location.line else ""
@@ -210,12 +231,19 @@ def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
     That of ha.cf leaves out the names of the links' interfaces, which may differ.
     """
     for name in (*CONFIG_FILES, *TUNNEL_FILES):
-        if data := read_text(config_dir / name, MAX_READ_BYTES).encode("utf-8", "replace"):
-            if name == "ha.cf":
-                links = parse_draft({name: data}).links
-                data = rename_interfaces(data, links, {link.device: "-" for link in links if link.is_network})
-            digest = hashlib.sha256(data).hexdigest()
-            yield ConfigFileDigest(name, digest[: 4 if name == "authkeys" else 16])
+        try:
+            with (config_dir / name).open("rb") as file:
+                data = file.read(MAX_READ_BYTES)
+        except FileNotFoundError:
+            continue
+        except OSError:
+            yield ConfigFileDigest(name, "")
+            continue
+        if name == "ha.cf":
+            links = parse_draft({name: data}).links
+            data = rename_interfaces(data, links, {link.device: "-" for link in links if link.is_network})
+        if data:
+            yield ConfigFileDigest(name, hashlib.sha256(data).hexdigest()[: 4 if name == "authkeys" else 16])
 
 
 # -- Names and addresses -----------------------------------------------------------------------------------------------
@@ -233,77 +261,27 @@ def list_mac_addresses(root: Path = ROOT) -> list[str]:
     return sorted({mac for mac in addresses if mac and mac.strip("0:")})
 
 
-# -- Services and file systems -----------------------------------------------------------------------------------------
+# -- Services ----------------------------------------------------------------------------------------------------------
 
 
-def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) -> Iterator[ServiceFact]:
-    """Yield the system services that match a cluster resource and are enabled at boot or running.
+def find_managed_services(groups: Sequence[GroupDef], paths: AgentPaths, root: Path) -> Iterator[ServiceFact]:
+    """Yield the units that resources stand for and that are enabled at boot or running.
 
-    Every systemd unit that may be the same service is checked. Without systemd, the init script and the process names
-    in `running` are checked instead.
+    Without systemd, yield the resources' init scripts that start at boot. Raises OSError if systemd does not answer.
     """
-    candidates = [
-        (group.display_name, resource.name, unit)
-        for group in config.groups
-        for resource in group.resources
-        if resource.address is None and not resource.policy.per_node
-        for unit in list_similar_units(resource)
-    ]
-    if has_systemd(root):
-        facts = _describe_units(candidates)
-    else:
-        facts = (_describe_init_script(*candidate, root, running) for candidate in candidates)
-    return (fact for fact in dict.fromkeys(facts) if fact.enabled or fact.running)
-
-
-def _describe_units(candidates: list[tuple[str, str, str]]) -> Iterator[ServiceFact]:
-    """Describe the unit of each (group, resource, unit)."""
-    units = query_units(name for _, _, name in candidates)
-    for group, resource, name in candidates:
-        if unit := units.get(name):
-            yield ServiceFact(group, resource, unit.name, unit.is_enabled, unit.is_active and not unit.is_wrapper)
-
-
-def _describe_init_script(group: str, resource: str, unit: str, root: Path, running: set[str]) -> ServiceFact:
-    name = unit.removesuffix(".service")
-    is_running = bool({name[:15], f"{name}d"[:15]} & running)
-    return ServiceFact(group, resource, name, has_runlevel_link(name, root), is_running)
-
-
-def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
-    """Yield the existing user accounts that the configured services or `respawn` programs may run as."""
-    candidates = {respawn.user for respawn in config.respawn}
-    for resource in (r for group in config.groups for r in group.resources if r.address is None):
-        names = set(list_service_names(resource.kind.rpartition(":")[2].removesuffix(".service")))
-        candidates |= names | {user for name in names for user in SERVICE_USERS.get(name, ())}
-    for name in sorted(candidates - {"root"}):
-        try:
-            entry = pwd.getpwnam(name)
-        except (KeyError, ValueError):
-            continue
-        yield UserFact(name, entry.pw_uid, entry.pw_gid)
-
-
-def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFileOwner]:
-    """Yield the UIDs that own top-level files in a group's mounted file system but are unknown here or `nobody`.
-
-    A subprocess lists the files, because the server of a network share may hang.
-    """
-    mount_points = {entry.directory for entry in list_mounts(root)}
-    for mount in iter_mounts(config.groups):
-        if mount.directory in mount_points:
-            uid_lines = capture_output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
-            for uid in sorted({int(line) for line in uid_lines.splitlines()}):
-                if uid == NOBODY_UID or not _is_known_uid(uid):
-                    yield UnknownFileOwner(mount.group.display_name, mount.directory, uid)
-
-
-def _is_known_uid(uid: int) -> bool:
-    try:
-        pwd.getpwuid(uid)
-    except KeyError:
-        return False
-    return True
+    names = map_units(groups, paths)
+    units = query_units(names.values()) if has_systemd(root) else {}
+    for group in groups:
+        for resource in group.resources:
+            if resource not in names or resource.policy.per_node:
+                continue
+            script = names[resource].removesuffix(".service")
+            if unit := units.get(names[resource]):
+                is_running = unit.is_active and not unit.is_wrapper
+                if unit.is_enabled or is_running:
+                    yield ServiceFact(group.display_name, resource.name, unit.name, unit.is_enabled, is_running)
+            elif resource.agent != "systemd" and has_runlevel_link(script, root):
+                yield ServiceFact(group.display_name, resource.name, script, enabled=True, running=False)
 
 
 # -- Processes and ports -----------------------------------------------------------------------------------------------
@@ -350,25 +328,29 @@ def is_netfilter_audited(root: Path, running: set[str]) -> bool:
     return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")
 
 
-def _find_large_set(config: ClusterConfig, node: str) -> str | None:
-    """Return an nftables set that could delay this node's guard, "" if there is none, or None if that is unknown."""
-    if not any(group.is_gated and node in group.prefer for group in config.groups):
-        return ""
+def find_failed_connections(addresses: Mapping[str, Sequence[str]], ports: Sequence[int]) -> list[FailedConnection]:
+    """Connect to each peer's addresses, and return those that accept no connection on any of the links' `ports`.
+
+    The peer's tunnel closes such a connection without a message, because it does not come from a privileged port.
+    """
+    targets = [(peer, address, port) for peer in addresses for address in addresses[peer] for port in ports]
+    with ThreadPoolExecutor(MAX_CONCURRENT_CONNECTIONS) as pool:
+        attempts = {(peer, address, port): pool.submit(try_connect, address, port) for peer, address, port in targets}
+    reached = {address for (_, address, _), attempt in attempts.items() if not attempt.result()}
+    return [
+        FailedConnection(peer, address, port, attempt.result())
+        for (peer, address, port), attempt in attempts.items()
+        if address not in reached
+    ]
+
+
+def try_connect(address: str, port: int) -> str:
+    """Open and close a TCP connection from the address that the tunnel would use. Return why that failed, or ""."""
     try:
-        return large_sets.find_large_set()[:MAX_TEXT_CHARS]
-    except OSError:
-        return None
-
-
-def find_blocked_ports(
-    rules: Iterable[dict[str, object]], required_packets: Iterable[inspect_nftables.SimulatedPacket]
-) -> Iterator[BlockedPort]:
-    """Yield the required packets from peers that the local nftables rules are certain to drop."""
-    ruleset = list(rules)
-    for packet in required_packets:
-        verdict = inspect_nftables.find_dropping_chain(ruleset, packet)
-        if verdict is not None and verdict.certain:
-            yield BlockedPort(packet.device, packet.port, verdict.chain, packet.protocol)
+        socket.create_connection((address, port), QUERY_TIMEOUT_S, (find_own_source(address), 0)).close()
+    except OSError as error:
+        return error.strerror or os.strerror(errno.ETIMEDOUT)
+    return ""
 
 
 def _query_status() -> tuple[ClusterStatus | None, str]:

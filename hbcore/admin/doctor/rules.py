@@ -29,6 +29,7 @@ PROBLEM_FIXES = {
     "directory-missing": "init",
     "file-unreadable": "root",
 }
+UNCHECKED_FIXES = {"daemon": "unchecked-daemon", "systemd": "unchecked-systemd", "root": "root"}
 MISSING_AGENT_CODES = ("script-missing", "agent-missing", "unit-missing")
 
 
@@ -84,16 +85,11 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
             yield _make_warning(facts, "manager-enabled", "manager-enabled", name=manager.name)
     for occupied in facts.occupied_ports:
         yield _make_error(facts, "port-in-use", "port-in-use", port=occupied.port, program=occupied.program or "?")
-    for blocked in facts.blocked_ports:
-        args = {"port": blocked.port, "device": blocked.interface, "chain": blocked.chain}
-        if blocked.protocol == "udp":
-            yield _make_error(facts, "port-blocked", "port-blocked", **args)
-        else:
-            yield _make_warning(facts, "tunnel-port-blocked", "port-blocked", **args)
-    for owner in facts.unknown_owners:
-        yield _make_warning(facts, "unknown-owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
-    for subject in facts.unchecked:
-        yield DoctorFinding(facts.node, Severity.NOTE, f"dr-unchecked-{subject}", f"fix-unchecked-{subject}")
+    for failed in facts.failed_connections:
+        args = {"other": failed.peer, "address": failed.address, "port": failed.port, "reason": failed.reason}
+        yield _make_warning(facts, "tunnel-port-blocked", "port-blocked", **args)
+    for item in facts.unchecked:
+        yield make_unchecked(facts.node, item.subject, UNCHECKED_FIXES.get(item.subject, ""), names=item.names)
 
 
 def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty_ns: int) -> Iterator[DoctorFinding]:
@@ -119,7 +115,8 @@ def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty
         yield _make_warning(
             peer, "clock-skew", "clock", node=peer.node, other=local.node, direction=direction, seconds=seconds
         )
-    yield from _compare_users(local, peer)
+    elif abs(offset_ns) + uncertainty_ns > MAX_CLOCK_SKEW_NS:
+        yield make_unchecked(peer.node, "clock", other=local.node, seconds=f"{uncertainty_ns / SECOND:.1f}")
     file_findings = list(_compare_files(local, peer))
     yield from file_findings
     if any(facts.code == "dr-keys-differ" for facts in file_findings):
@@ -204,23 +201,24 @@ def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
         return
     peer_digests = {file.name: file.digest for file in peer.files}
     local_digests = {file.name: file.digest for file in local.files}
-    if _have_different_credentials(local_digests, peer_digests):
+    unreadable = {file.name for file in (*local.files, *peer.files) if not file.digest}
+    if unreadable:
+        yield make_unchecked(peer.node, "files", "root", names=", ".join(sorted(unreadable)), other=local.node)
+    if not local_digests or not peer_digests:  # a missing configuration is an error of its own
+        return
+    if unreadable.isdisjoint(TUNNEL_FILES) and _have_different_credentials(local_digests, peer_digests):
         yield _make_warning(peer, "credentials-differ", "key", node=local.node)
-    for name, digest in local_digests.items():
-        if peer_digests and name not in TUNNEL_FILES and peer_digests.get(name) != digest:
-            args = {"name": name, "node": local.node}
-            is_authkeys = name == "authkeys"
-            yield (
-                _make_error(peer, "keys-differ", "keys", **args)
-                if is_authkeys
-                else _make_warning(peer, "config-differs", "config-differs", **args)
-            )
+    for name in sorted({*local_digests, *peer_digests} - {*TUNNEL_FILES, *unreadable}):
+        if local_digests.get(name) == peer_digests.get(name):
+            continue
+        if name == "authkeys":
+            yield _make_error(peer, "keys-differ", "keys", name=name, node=local.node)
+        else:
+            yield _make_warning(peer, "config-differs", "config-differs", name=name, node=local.node)
 
 
 def _have_different_credentials(first: Mapping[str, str], second: Mapping[str, str]) -> bool:
     """True if two nodes' file digests show different tunnel keys, or a credential on only one of them."""
-    if "authkeys" not in first or "authkeys" not in second:  # the user may not read keys
-        return False
     if TUNNEL_KEY in first and TUNNEL_KEY in second:
         return first[TUNNEL_KEY] != second[TUNNEL_KEY]
     return first.keys().isdisjoint(TUNNEL_FILES) != second.keys().isdisjoint(TUNNEL_FILES)
@@ -255,42 +253,25 @@ def _pick_routable_address(facts: NodeFacts) -> str:
 
 
 def _diagnose_services(facts: NodeFacts) -> Iterator[DoctorFinding]:
+    knows_groups = not any(item.subject == "daemon" for item in facts.unchecked)
     for service in facts.services:
         args = {"unit": service.unit, "group": service.group, "resource": service.resource}
-        runs_unmanaged = service.running and service.group not in facts.local_groups
+        runs_unmanaged = knows_groups and service.running and service.group not in facts.local_groups
         if service.enabled:
             code, fix = ("service-enabled-running", "disable-now") if runs_unmanaged else ("service-enabled", "disable")
             yield _make_error(facts, code, fix if is_systemd_unit(service) else "rc", **args)
         elif runs_unmanaged:
-            yield _make_error(
-                facts,
-                "service-running" if facts.daemon_running else "service-running-no-daemon",
-                "stop" if is_systemd_unit(service) else "kill",
-                **args,
-            )
+            code = "service-running" if facts.daemon_running else "service-running-no-daemon"
+            yield _make_error(facts, code, "stop", **args)
 
 
 def is_systemd_unit(service: ServiceFact) -> bool:
     return "." in service.unit
 
 
-def _compare_users(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
-    peer_users = {user.name: user for user in peer.users}
-    for user in local.users:
-        peer_user = peer_users.get(user.name)
-        if peer_user is not None and (user.uid, user.gid) != (peer_user.uid, peer_user.gid):
-            yield _make_error(
-                peer,
-                "uid-mismatch",
-                "user",
-                user=user.name,
-                node=local.node,
-                other=peer.node,
-                uid=user.uid,
-                gid=user.gid,
-                other_uid=peer_user.uid,
-                other_gid=peer_user.gid,
-            )
+def make_unchecked(node: str, subject: str, fix: str = "", **args: object) -> DoctorFinding:
+    """Return the note for something that could not be determined."""
+    return DoctorFinding(node, Severity.NOTE, f"dr-unchecked-{subject}", fix and f"fix-{fix}", args)
 
 
 def _make_error(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:

@@ -19,7 +19,7 @@ from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.check.scripts import ignores_arguments
 from hbcore.admin.dispatch import AdminContext, ChangePlan, ProgressCallback, answer_query, plan_change
 from hbcore.agents.exit_status import AgentClass
-from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, list_similar_units, map_units
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent, map_units, may_have_other_starter
 from hbcore.agents.output import summarize_output
 from hbcore.agents.runner import prepare_run
 from hbcore.agents.script import ScriptResult, build_environment
@@ -31,7 +31,7 @@ from hbcore.config.load import parse_draft
 from hbcore.config.mounts import is_writable_local_mount, to_device_path
 from hbcore.drbd import tools as drbd_tools
 from hbcore.host.procfs import list_mounts
-from hbcore.host.services import SystemdUnit, preserve_unit_links, query_units
+from hbcore.host.services import SystemdUnit, has_systemd, preserve_unit_links, query_units
 from hbcore.host.storage.block_devices import find_block_device, find_mount_directory, is_mount_of
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.host.storage.secret_files import SecretResolver
@@ -47,18 +47,16 @@ MAX_CONCURRENT_PROBES = 8
 @answer_query.register
 def inspect_services(request: InspectServices, context: AdminContext) -> list[ServiceCopy]:
     config = parse_draft(request.files)
-    names = map_units(config.groups, AgentPaths(context.config_dir))
+    paths = AgentPaths(context.config_dir)
+    names = map_units(config.groups, paths)
     units = query_units(names.values())
-    managed = {unit.name for unit in units.values()}
 
     def inspect(ref: ResourceRef, resource: Resource) -> ServiceCopy:
         if own := units.get(names.get(resource, "")):
             enabled_unit = own.name if own.is_enabled else ""
             copy = ServiceCopy(resource=ref, state=_get_unit_state(own), enabled_unit=enabled_unit)
         else:
-            similar = query_units(list_similar_units(resource)).values()
-            in_use = {unit.name for unit in similar if unit.is_enabled or unit.is_active}
-            copy = ServiceCopy(resource=ref, similar_units=sorted(in_use - managed))
+            copy = ServiceCopy(resource=ref, is_unit_unknown=has_systemd() and may_have_other_starter(resource, paths))
         if resource.agent != "systemd":
             copy = replace(copy, state=_probe(resource, copy.state, context.config_dir, request.files))
         if resource.filesystem is None:

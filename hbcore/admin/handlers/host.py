@@ -19,12 +19,12 @@ from hbcore.admin.dispatch import (
     plan_change,
     plan_pacemaker_change,
 )
-from hbcore.admin.doctor import collect
+from hbcore.admin.doctor import collect, owners
 from hbcore.admin.install import components, files
 from hbcore.admin.install.files import InstallFile
 from hbcore.admin.load_config import load_valid_config, read_committed_files
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.node_facts import ClockReply, NodeFacts
+from hbcore.api.node_facts import Account, ClockReply, NodeFacts
 from hbcore.api.requests.host import (
     CollectFacts,
     DescribeNode,
@@ -32,6 +32,7 @@ from hbcore.api.requests.host import (
     InstallMonitoring,
     InstallService,
     ListFirewallRules,
+    LookUpAccounts,
     NodeDescription,
     ReadClock,
     ReloadDaemon,
@@ -82,6 +83,11 @@ def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescripti
 @answer_query.register
 def read_clock(request: ReadClock, context: AdminContext) -> ClockReply:
     return ClockReply(time.time_ns())
+
+
+@answer_query.register
+def look_up_accounts(request: LookUpAccounts, context: AdminContext) -> list[Account]:
+    return owners.look_up_accounts(request.kind, request.keys)
 
 
 @answer_query.register

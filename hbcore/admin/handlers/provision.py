@@ -8,6 +8,7 @@ import select
 import socket
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from ipaddress import ip_address
 
 import msgspec
@@ -18,7 +19,7 @@ from hbcore.admin.change.staging import stage_files
 from hbcore.admin.check.addresses import probe_addresses
 from hbcore.admin.check.preflight import get_local_node_name
 from hbcore.admin.dispatch import AdminContext, answer_query
-from hbcore.admin.doctor.collect import collect_facts
+from hbcore.admin.doctor.collect import collect_facts, try_connect
 from hbcore.admin.inventory import list_services
 from hbcore.admin.keepalived.importer import KeepalivedFile, read_node
 from hbcore.admin.keepalived.scripts import DEFAULT_SCRIPT_USER, is_local_user
@@ -31,6 +32,7 @@ from hbcore.api.requests.provision import (
     HostSurvey,
     InspectDraft,
     KeepalivedFiles,
+    LinkProbeResult,
     ProbeAddress,
     ProbeHeartbeats,
     ReadKeepalivedFiles,
@@ -87,16 +89,26 @@ def inspect_draft(request: InspectDraft, context: AdminContext) -> NodeFacts:
 
 
 @answer_query.register
-def probe_heartbeats(request: ProbeHeartbeats, context: AdminContext) -> list[str]:
+def probe_heartbeats(request: ProbeHeartbeats, context: AdminContext) -> LinkProbeResult:
     """Send from an ephemeral port, so that a stateful firewall does not mistake the peers' datagrams for replies."""
     token = request.token.encode()
     heard = set[str]()
     answered = set[str]()
-    with socket.socket(type=socket.SOCK_DGRAM) as listener, socket.socket(type=socket.SOCK_DGRAM) as sender:
+    accepted = set[str]()
+    with (
+        socket.socket(type=socket.SOCK_DGRAM) as listener,
+        socket.socket(type=socket.SOCK_DGRAM) as sender,
+        socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as server,
+        ThreadPoolExecutor(len(request.targets) + len(request.members) or 1) as pool,
+    ):
         try:
-            listener.bind(("", request.port if request.sources else 0))
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            for sock in (listener, server):
+                sock.bind(("", request.port if request.sources else 0))
+            server.listen()
         except OSError as error:
             raise ControlError("setup-probe-failed", error=error.strerror) from None
+        attempts = {ip: pool.submit(try_connect, ip, request.port) for ip in request.members}
         send_at, deadline = 0.0, time.monotonic() + PROBE_TIMEOUT_S
         while (now := time.monotonic()) < deadline:
             if now >= send_at:
@@ -112,9 +124,16 @@ def probe_heartbeats(request: ProbeHeartbeats, context: AdminContext) -> list[st
                     elif data == token and source[0] in request.sources:
                         heard.add(source[0])
                         listener.sendto(token, source)
-            if heard >= set(request.sources) and answered >= set(request.targets):
+            for ip in answered.intersection(request.targets) - attempts.keys():  # it is listening now
+                attempts[ip] = pool.submit(try_connect, ip, request.port)
+            with contextlib.suppress(OSError):
+                connection, source = server.accept()
+                connection.close()
+                accepted.add(source[0])
+            if heard & accepted >= set(request.sources) and answered >= set(request.targets):
                 deadline = min(deadline, now + PROBE_LINGER_S)
-    return sorted(heard)
+    failures = {ip: attempt.result() for ip, attempt in attempts.items() if attempt.result()}
+    return LinkProbeResult(heard=sorted(heard), failed_connections=failures)
 
 
 @answer_query.register

@@ -21,10 +21,10 @@ _WORST_FIRST: tuple[CheckState, ...] = ("error", "warning", "planned", "unknown"
 SUBJECTS: dict[str, tuple[str, ...]] = {
     "access": ("setup-access",),
     "names": ("dr-unresolved", "dr-loopback", "dr-node-name", "dr-duplicate", "dr-peer-is-self", "dr-clock"),
-    "network": ("dr-port", "dr-tunnel", "dr-unchecked-firewall", "setup-heartbeats", "setup-no-ucast", "device-"),
+    "network": ("dr-port", "dr-unchecked-network", "setup-heartbeats", "setup-tunnel", "setup-no-ucast", "device-"),
     "managers": ("dr-manager", "dr-keepalived", "setup-former-peer"),
     "address": ("setup-address", "vip-"),
-    "services": ("adopt-", "unit-", "dr-service", "dr-mount", "dr-uid", "dr-unknown-owner", *MISSING_AGENT_CODES),
+    "services": ("adopt-", "unit-", "dr-service", "dr-mount", "dr-account", "dr-unknown-owner", *MISSING_AGENT_CODES),
     "other": ("",),
 }
 

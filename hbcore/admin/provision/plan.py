@@ -194,8 +194,7 @@ def plan_services(hosts: Sequence[Host], files: FileContents, status: ClusterSta
 def list_service_findings(services: AdoptionPlan) -> Iterator[DoctorFinding]:
     for node, findings in services.findings.items():
         for finding in findings:
-            severity = Severity.ERROR if finding.severity == "error" else Severity.WARNING
-            yield DoctorFinding(node, severity, finding.code, "", text=finding.text)
+            yield DoctorFinding(node, Severity(finding.severity), finding.code, "", text=finding.text)
 
 
 def plan_adopt_services(host: Host, services: AdoptionPlan) -> Iterator[ProvisionStep]:

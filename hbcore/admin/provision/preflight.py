@@ -1,6 +1,6 @@
 """Check that hosts can run a configuration together, before it is installed.
 
-The rules are those of `hbctl doctor`, applied to the draft. In addition, datagrams are really sent over each unicast
+The rules are those of `hbctl doctor`, applied to the draft. In addition, UDP and TCP are really tried on each unicast
 link, and the virtual IPs are probed.
 """
 
@@ -18,13 +18,22 @@ from hbcore.admin.doctor.examine import ExaminedNode, diagnose_nodes, examine_no
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.provision.hosts import Host, attribute_errors, run_on_each
 from hbcore.api.node_facts import NodeFacts
-from hbcore.api.requests.provision import InspectDraft, ProbeAddress, ProbeHeartbeats
+from hbcore.api.requests.provision import InspectDraft, LinkProbeResult, ProbeAddress, ProbeHeartbeats
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents
 from hbcore.model.config import ClusterConfig, Media, Severity
 
 # hbcored only warns about these, because an interface may appear later. A new node must have it now.
 MISSING_INTERFACE_CODES = ("device-missing", "address-no-subnet", "address-no-prefix", "address-device-down")
+# Provisioning starts the daemons, probes the network and inspects the services itself, and concerns only its own hosts.
+COVERED_CODES = (
+    "dr-daemon-stopped",
+    "dr-unchecked-network",
+    "dr-unchecked-port",
+    "dr-unchecked-init",
+    "dr-unchecked-starter",
+    "dr-unchecked-node",
+)
 
 
 def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> list[DoctorFinding]:
@@ -39,7 +48,7 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
     findings = [
         _adapt_finding(finding)
         for finding in diagnose_nodes(first, {peer.facts.node: peer for peer in peers})
-        if finding.code != "dr-daemon-stopped"
+        if finding.code not in COVERED_CODES
     ]
     findings += (
         DoctorFinding(host.node, Severity.WARNING, "setup-no-systemd", "")
@@ -48,8 +57,8 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
     )
     facts = {node.facts.node: node.facts for node in examined}
     findings += check_unicast_targets(hosts, drafts, {node: found.addresses for node, found in facts.items()})
-    if not any(node.facts.occupied_ports for node in examined):
-        findings += _probe_heartbeats(hosts, config)
+    has_free_ports = not any(node.facts.occupied_ports for node in examined)
+    findings += _probe_heartbeats(hosts, _list_heartbeat_paths(hosts, config) if has_free_ports else [])
     if not any(host.survey.daemon_running for host in hosts):
         findings += _probe_addresses(hosts, config, facts)
     return rules.sort_findings(findings)
@@ -58,6 +67,7 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
 def _keep_relevant_facts(node: ExaminedNode) -> ExaminedNode:
     """Drop what provisioning fixes, and the state of a daemon that may still be waiting for its peers."""
     facts = replace(node.facts, alarms=[], critical_incidents=[], links=[], files=[], enabled_at_boot=True)
+    facts = replace(facts, failed_connections=[])
     facts = replace(facts, services=[service for service in facts.services if not rules.is_systemd_unit(service)])
     return replace(node, facts=facts)
 
@@ -67,8 +77,6 @@ def _adapt_finding(finding: DoctorFinding) -> DoctorFinding:
         finding = replace(finding, severity=Severity.ERROR)
     if finding.code.startswith(rules.MISSING_AGENT_CODES) and not finding.fix:
         return replace(finding, fix="fix-setup-install")
-    if finding.fix == "fix-port-blocked":  # `hbctl system firewall` needs the configuration
-        return replace(finding, fix="fix-setup-firewall")
     return replace(finding, fix="") if finding.fix == "fix-device" else finding  # its file does not exist yet
 
 
@@ -89,7 +97,7 @@ def check_unicast_targets(
 
 
 class _HeartbeatPath(Struct, frozen=True):
-    """One direction of a unicast link. `device` is the receiver's interface."""
+    """One direction of a unicast link. `device` is the receiver's interface. If `to_member`, hbcored runs there."""
 
     sender: str
     source_ip: str
@@ -97,14 +105,17 @@ class _HeartbeatPath(Struct, frozen=True):
     target_ip: str
     device: str
     port: int
+    to_member: bool
 
 
-def _probe_heartbeats(hosts: Sequence[Host], config: ClusterConfig) -> Iterator[DoctorFinding]:
-    """Yield an error for each unicast link on which datagrams do not arrive.
+def _probe_heartbeats(hosts: Sequence[Host], all_paths: Sequence[_HeartbeatPath]) -> Iterator[DoctorFinding]:
+    """Yield a finding for each path on which UDP or TCP does not arrive, and a note for each new host without a path.
 
-    Nothing is sent to a running hbcored, which would report the sender as an unauthenticated host.
+    A running hbcored is sent no datagram, because it would report the sender as an unauthenticated host.
     """
-    all_paths = _list_heartbeat_paths(hosts, config)
+    for host in hosts:
+        if not host.survey.daemon_running and not any(path.receiver == host.node for path in all_paths):
+            yield rules.make_unchecked(host.node, "network")
     for port in sorted({path.port for path in all_paths}):
         paths = [path for path in all_paths if path.port == port]
         token = secrets.token_hex(8)
@@ -112,31 +123,44 @@ def _probe_heartbeats(hosts: Sequence[Host], config: ClusterConfig) -> Iterator[
             host.node: ProbeHeartbeats(
                 token=token,
                 port=port,
-                targets=[path.target_ip for path in paths if path.sender == host.node],
-                sources=[path.source_ip for path in paths if path.receiver == host.node],
+                targets=[path.target_ip for path in paths if path.sender == host.node and not path.to_member],
+                sources=[path.source_ip for path in paths if path.receiver == host.node and not path.to_member],
+                members=[path.target_ip for path in paths if path.sender == host.node and path.to_member],
             )
             for host in hosts
         }
-        heard = dict(zip(requests, _exchange_datagrams(hosts, requests), strict=True))
+        results = dict(zip(requests, _exchange_datagrams(hosts, requests), strict=True))
         for path in paths:
-            if path.source_ip in heard[path.receiver]:
-                continue
             args = {"other": path.sender, "ip": path.source_ip, "port": port, "device": path.device}
-            yield DoctorFinding(path.receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args)
+            if not path.to_member and path.source_ip not in results[path.receiver].heard:
+                yield DoctorFinding(
+                    path.receiver, Severity.ERROR, "setup-heartbeats-blocked", "fix-setup-firewall", args
+                )
+            elif reason := results[path.sender].failed_connections.get(path.target_ip):
+                args |= {"reason": reason}
+                yield DoctorFinding(path.receiver, Severity.WARNING, "setup-tunnel-blocked", "fix-setup-firewall", args)
 
 
 def _list_heartbeat_paths(hosts: Sequence[Host], config: ClusterConfig) -> list[_HeartbeatPath]:
     ports = {link.target: link.port for link in config.links if link.media is Media.UCAST}
     ends = [(host, subnet) for host in hosts for subnet in host.survey.subnets if subnet.ip in ports]
     return [
-        _HeartbeatPath(sender.node, source.ip, receiver.node, target.ip, target.device, ports[target.ip])
+        _HeartbeatPath(
+            sender.node,
+            source.ip,
+            receiver.node,
+            target.ip,
+            target.device,
+            ports[target.ip],
+            receiver.survey.daemon_running,
+        )
         for sender, source in ends
         for receiver, target in ends
-        if sender is not receiver and source.network == target.network and not receiver.survey.daemon_running
+        if sender is not receiver and source.network == target.network
     ]
 
 
-def _exchange_datagrams(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[list[str]]:
+def _exchange_datagrams(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[LinkProbeResult]:
     return run_on_each(hosts, lambda host: host.channel.query(requests[host.node]))
 
 

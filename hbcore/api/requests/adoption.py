@@ -32,7 +32,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
         state: Whether it runs. It is "unknown" if neither its status action nor systemd tells, or while its
             unit is starting or stopping.
         enabled_unit: Its unit if that is enabled, or "".
-        similar_units: For a script or OCF agent, the enabled or active units whose name suggests the same service.
+        is_unit_unknown: A script or OCF agent starts it, so it is unknown whether a systemd unit does too.
         hides_data: It is a file system that is not mounted, and its mount point contains files.
         mount_point_unreadable: It is such a file system, and its mount point could not be listed.
         other_device: It is a file system that only seems to run, because this device is on its mount point.
@@ -42,7 +42,7 @@ class ServiceCopy(ApiStruct, frozen=True, kw_only=True):
     resource: ResourceRef
     state: ServiceState = "stopped"
     enabled_unit: str = ""
-    similar_units: list[str] = []
+    is_unit_unknown: bool = False
     hides_data: bool = False
     mount_point_unreadable: bool = False
     other_device: str = ""

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from hbcore.api.node_facts import ClockReply, NodeFacts
+from hbcore.api.node_facts import Account, AccountKind, BoundedText, ClockReply, NodeFacts
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.status import ClusterStatus
@@ -50,6 +50,15 @@ class ReadClock(QueryRequest[ClockReply], frozen=True, kw_only=True):
     """Return the host's wall clock."""
 
     COMMAND = "doctor"
+
+
+class LookUpAccounts(QueryRequest[list[Account]], frozen=True, kw_only=True):
+    """Return the users or groups that the host has for `keys`, in their order. A key is a name or a decimal ID."""
+
+    COMMAND = "doctor"
+
+    kind: AccountKind
+    keys: Annotated[list[BoundedText], Meta(min_length=1, max_length=4096)]
 
 
 class ListFirewallRules(QueryRequest[dict[str, list[str]]], frozen=True, kw_only=True):

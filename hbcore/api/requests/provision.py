@@ -72,14 +72,28 @@ class InspectDraft(QueryRequest[NodeFacts], frozen=True, kw_only=True):
     files: Annotated[dict[str, bytes | None], Meta(max_length=MAX_FILES)]
 
 
-class ProbeHeartbeats(QueryRequest[list[str]], frozen=True, kw_only=True):
-    """Exchange UDP datagrams with hosts that handle this request at the same time, and return the `sources` heard.
+class LinkProbeResult(ApiStruct, frozen=True, kw_only=True):
+    """What a host has found with `ProbeHeartbeats`.
+
+    Attributes:
+        heard: The `sources` whose datagrams have arrived.
+        failed_connections: Why a TCP connection failed, by address. Only the `members` and those `targets` that have
+            answered a datagram are tried.
+    """
+
+    heard: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
+    failed_connections: Annotated[dict[_Ipv4Address, str], Meta(max_length=2 * MAX_ITEMS)]
+
+
+class ProbeHeartbeats(QueryRequest[LinkProbeResult], frozen=True, kw_only=True):
+    """Exchange UDP datagrams and TCP connections with hosts that handle this request at the same time.
 
     Attributes:
         token: Identifies the datagrams of this probe.
         port: The heartbeat port.
         targets: The addresses to send to.
         sources: The addresses to wait for. If there are none, the port is not bound.
+        members: The addresses of hosts on which hbcored runs. They are sent no datagrams.
     """
 
     COMMAND = "cluster setup"
@@ -88,6 +102,7 @@ class ProbeHeartbeats(QueryRequest[list[str]], frozen=True, kw_only=True):
     port: Annotated[int, Meta(ge=1, le=65535)]
     targets: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
     sources: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)]
+    members: Annotated[list[_Ipv4Address], Meta(max_length=MAX_ITEMS)] = []
 
 
 class ProbeAddress(QueryRequest[list[str]], frozen=True, kw_only=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from typing import Any
 
 from hbcore.admin.doctor import examine, rules, standbys
@@ -18,23 +19,23 @@ from hbcore.messages import format_message
 @config_option
 def doctor(invocation: Invocation, peer: str | None) -> int:
     """Print the findings. Return 0 if there are none or only notes, otherwise 1."""
-    with invocation.open_channel() as channel:
+    with ExitStack() as stack:
+        channel = stack.enter_context(invocation.open_channel())
         first = examine.examine_node(channel)
-        standby_notes = standbys.examine_standbys(channel, first.facts)
-    if not first.facts.has_config_dir:
-        raise ControlError("no-such-path", path=first.facts.config_dir)
-    if peer:
-        invocation.parse_host(peer)  # a malformed name is a usage error, not a finding
-    hosts = []
-    if peer is not None:
-        hosts = [peer] if peer else _list_peers(first.facts)
-    peers = examine.examine_peers(hosts, invocation.open_channel)
-    findings = examine.diagnose_nodes(first, peers) + standby_notes
+        if not first.facts.has_config_dir:
+            raise ControlError("no-such-path", path=first.facts.config_dir)
+        if peer:
+            invocation.parse_host(peer)  # a malformed name is a usage error, not a finding
+        hosts = []
+        if peer is not None:
+            hosts = [peer] if peer else _list_peers(first.facts)
+        peers = examine.examine_peers(stack, hosts, invocation.open_channel)
+        findings = examine.diagnose_nodes(first, peers) + standbys.examine_standbys(channel, first.facts)
     if invocation.json:
         print_json([finding_to_json(finding) for finding in findings])
     else:
         reached = [node.facts for node in peers.values() if isinstance(node, examine.ExaminedNode)]
-        summary = [] if rules.has_problems(findings) else _format_all_clear(first.facts, reached)
+        summary = [] if rules.has_problems(findings) else [_format_all_clear(first.facts, reached, findings)]
         print_lines([*(line for finding in findings for line in format_finding(finding)), *summary])
     return EXIT_FAILURE if rules.has_problems(findings) else EXIT_OK
 
@@ -47,15 +48,12 @@ def _list_peers(facts: NodeFacts) -> list[str]:
     return peers
 
 
-def _format_all_clear(local: NodeFacts, peers: list[NodeFacts]) -> list[str]:
-    """Return the summary for a run without problems, which names the nodes that were and were not checked."""
+def _format_all_clear(local: NodeFacts, peers: list[NodeFacts], notes: list[DoctorFinding]) -> str:
+    """Return the summary of a run without problems. It names no subjects, because some may not have been checked."""
+    nodes = ", ".join(facts.node for facts in (local, *peers))
     if local.is_pacemaker:
-        return [format_message("doctor-good-pacemaker", nodes=", ".join(facts.node for facts in (local, *peers)))]
-    if peers:
-        return [format_message("doctor-all-good", nodes=", ".join(facts.node for facts in (local, *peers)))]
-    peer_names = ", ".join(name for name in local.nodes if name != local.node)
-    headline = format_message("doctor-good" if local.daemon_running else "doctor-good-no-daemon", node=local.node)
-    return [headline, *([format_message("doctor-peers-unchecked", others=peer_names)] if peer_names else [])]
+        return format_message("doctor-good-pacemaker", nodes=nodes)
+    return format_message("doctor-good-with-notes" if notes else "doctor-good", nodes=nodes)
 
 
 def format_finding(finding: DoctorFinding) -> list[str]:

@@ -15,8 +15,6 @@ MESSAGES = {
     "unit-helper-unbound": "{helper} could start on a standby, because PartOf= does not prevent that. Add "
     "BindsTo={unit} and After={unit} with `systemctl edit {helper}` on every server",
     "units-unchecked": "cannot ask systemd about the units: {reason}",
-    "dr-unchecked-systemd": "cannot ask systemd which services are enabled or running",
-    "fix-unchecked-systemd": "run `systemctl status` to see the error",
     "alarm-unit-helper": "{helper} can start on {node} while {unit} runs on another node",
     "alarm-unit-enabled": "{unit} starts at boot on {node}, even if {group} runs on another node",
     "alarm-unit-ungated": "{unit} can start on {node} even if {group} runs on another node, because its gate is not "
@@ -49,8 +47,8 @@ MESSAGES = {
     "group's `disk_claim` to off",
     "adopt-state-unknown": "cannot tell whether {resource} is running: make sure that it runs on no node other than "
     "its group's",
-    "adopt-similar-units": "systemd may run the same service as {resource}. If so, run `systemctl disable --now "
-    "{units}`",
+    "adopt-unit-unknown": "not checked: whether a systemd unit starts a second copy of what {resource} starts. A "
+    "daemon that the agent only configures must keep running on every server",
     "adopt-starts-elsewhere": "{resource} will be stopped on {node} and started on {owner}, without any data on the "
     "local disks of {node}. To keep it running, place its group on {node}",
     "adopt-separate-data": "{resource} runs on {owner} and {node} without a shared disk. The data of {owner} will be "

@@ -621,6 +621,7 @@ HOST_CHECKS = {
     "mount-fstype-near": "unknown file system type {kind}; did you mean {closest}?",
     "mount-fstype": "this node does not support file system type {kind}: install support for it, or use ext4, xfs or "
     "nfs",
+    "agent-validation-unchecked": "not checked: the parameters of {resource}, because its validate-all did not finish",
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",

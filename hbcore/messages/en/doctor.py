@@ -2,20 +2,16 @@
 
 MESSAGES: dict[str, str] = {
     "help-doctor": "Find what is wrong with a node's setup, and how to fix it. This examines the configuration, host "
-    "name, interfaces, services, ports and firewall, and works without hbcored. With --peer, it also examines the "
-    "other nodes over SSH and compares their files, keys, clocks and users. It changes nothing, and exits with 1 if "
-    "it finds an error or a warning.",
+    "name, interfaces and services, connects to the peers' ports, and works without hbcored. With --peer, it also "
+    "examines the other nodes over SSH and compares their files, keys, clocks and the owners of shared files. What it "
+    "cannot determine is listed as not checked. It changes nothing, and exits with 1 if it finds an error or a "
+    "warning.",
     "example-doctor": "hbctl doctor\nhbctl doctor --peer\nhbctl doctor --host admin@node1 --sudo --peer",
     "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
-    "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
-    "firewall; hbcored reports no alarms.",
-    "doctor-good-no-daemon": "{node}: no problems found in the configuration, host name, interfaces, services, ports "
-    "or firewall.",
-    "doctor-peers-unchecked": "{others}: not checked. Run `hbctl doctor --peer` to compare the nodes over SSH.",
-    "doctor-all-good": "{nodes}: no problems found in the configuration, keys, host names, clocks, users, interfaces, "
-    "services, ports or firewalls; hbcored reports no alarms.",
-    "doctor-good-pacemaker": "{nodes}: no problems found in the host names, and no other cluster manager. To check "
-    "Pacemaker itself, run `hbctl health` and `crm_verify --live-check`.",
+    "doctor-good": "{nodes}: no problems found.",
+    "doctor-good-with-notes": "{nodes}: no problems found in what was checked; see the notes above.",
+    "doctor-good-pacemaker": "{nodes}: no problems found, but only host names and other cluster managers are examined. "
+    "To check Pacemaker itself, run `hbctl health` and `crm_verify --live-check`.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
     "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
@@ -39,9 +35,8 @@ MESSAGES: dict[str, str] = {
     "a failover, and nft can hang while it reads them",
     "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
     "older than a few hours are lost",
-    "dr-tunnel-port-blocked": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch "
-    "this node's events or script output",
-    "dr-port-blocked": "the firewall blocks heartbeats to port {port} on {device} (chain {chain})",
+    "dr-tunnel-port-blocked": "cannot connect to TCP port {port} of {other} ({address}): {reason}. Changes of the "
+    "configuration need that port; a firewall may block it",
     "dr-peer-is-self": "the peer's address leads back to {node} itself: both ends report the same MAC addresses",
     "dr-duplicate-node-name": "duplicate node name {node}, used by the hosts with MAC addresses {local_macs} and "
     "{peer_macs}",
@@ -55,7 +50,6 @@ MESSAGES: dict[str, str] = {
     "heartbeats",
     "dr-credentials-differ": "this node and {node} have no common tunnel key, so changes are refused",
     "dr-unknown-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
-    "dr-unchecked-daemon": "cannot query hbcored",
     "dr-standby-ran": "last ran here with the present resources: {groups}",
     "dr-standby-untested": "untested, because no start with the present resources is on record here: {groups}",
     "dr-standby-unknown": "not checked when its groups last ran: it does not answer, or has another configuration",
@@ -65,13 +59,40 @@ MESSAGES: dict[str, str] = {
     "dr-behind": "behind",
     "dr-clock-skew": "the clock on {node} is {seconds} s {direction} {other}, so their log timestamps are not "
     "comparable",
-    "dr-uid-mismatch": "{user} has uid {uid} and gid {gid} on {node}, but uid {other_uid} and gid {other_gid} on "
-    "{other}: files on a shared disk would have the wrong owner after a failover",
+    "dr-account-user-differs": "user {name} has uid {other_id} on {other}, but its files in {path} have uid {id}: "
+    "{group} may fail to start there",
+    "dr-account-group-differs": "Unix group {name} has gid {other_id} on {other}, but its files in {path} have gid "
+    "{id}: {group} may fail to start there",
+    "dr-account-user-missing": "{other} has no user {name}, who owns files in {path} (group {group})",
+    "dr-account-group-missing": "{other} has no Unix group {name}, which owns files in {path} (group {group})",
     "dr-ping-member": "ping node {ping} is an address of {node}: it must be a host outside the cluster",
     "dr-link-down": "hbcored is running on both nodes, but heartbeats from {other} do not arrive on {link} ({state})",
     "dr-unchecked-peer": "cannot check the peer ({reason}), so its host name, clock, users, services, scripts and "
     "ports were not compared",
-    "dr-unchecked-firewall": "cannot read the firewall rules to check whether they allow heartbeats",
+    # What was not checked
+    "dr-unchecked-node": "not checked: {other} was not examined, nor were its files, clock and user IDs compared",
+    "dr-unchecked-config": "not checked: services, ports and file owners, because the configuration has errors",
+    "dr-unchecked-daemon": "not checked: alarms, the peers' ports, and which services may run here, because hbcored "
+    "cannot be queried",
+    "dr-unchecked-network": "not checked: whether heartbeats and TCP connections get through, because hbcored is not "
+    "running",
+    "dr-unchecked-port": "not checked: the TCP port of {names}, from which no heartbeats arrive over the network",
+    "dr-unchecked-systemd": "not checked: which services are enabled or running, because systemd does not answer",
+    "dr-unchecked-init": "not checked: whether hbcored starts at boot, and which services run outside its control, "
+    "because this host has no systemd",
+    "dr-unchecked-starter": "not checked: whether anything but the cluster starts {names}, as for every OCF agent and "
+    "custom script",
+    "dr-unchecked-sets": "not checked: the size of nftables sets, because they cannot be read",
+    "dr-unchecked-root": "not checked: agents' parameters, volume groups, audit rules and hidden processes, which "
+    "need root",
+    "dr-unchecked-clock": "not checked: whether the clock agrees with that of {other}, because the measurement may be "
+    "off by {seconds} s",
+    "dr-unchecked-files": "not checked: whether {names} are the same as on {other}, because they cannot be read",
+    "dr-unchecked-unmounted": "not checked: the IDs of the accounts that own files in {path} (group {group}), which "
+    "was not found mounted on an examined node",
+    "dr-unchecked-scan": "not checked: the owners of some files in {path} (group {group}), which is too large, "
+    "unreadable or not responding",
+    "dr-unchecked-accounts": "not checked: the IDs of the accounts that own shared files, because their lookup failed",
     # Fixes
     "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {location}",
     "fix-init": "copy it from another node, or create a new configuration: hbctl config init {config} --peer NAME",
@@ -89,7 +110,6 @@ MESSAGES: dict[str, str] = {
     "fix-disable-now": "systemctl disable --now {unit}",
     "fix-rc": "update-rc.d {unit} disable (or chkconfig {unit} off), then stop it",
     "fix-stop": "systemctl stop {unit}",
-    "fix-kill": "stop {unit} manually",
     "fix-manager": "systemctl disable --now {name}",
     "fix-keepalived-order": "to migrate without an outage, replace keepalived with hbcored on the other nodes first, "
     "then start hbcored on {node}, and stop keepalived there last (docs/guide/keepalived.md)",
@@ -103,7 +123,7 @@ MESSAGES: dict[str, str] = {
     "which opens protection gap H6 (docs/guide/operation.md)",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",
-    "fix-port-blocked": "add the rules printed by: hbctl system firewall",
+    "fix-port-blocked": "on {other}, add the rules printed by: hbctl system firewall",
     "fix-daemon-stopped": "systemctl enable --now hbcored (if not yet installed: hbctl system install service)",
     "fix-daemon-not-enabled": "systemctl enable hbcored (if not yet installed: hbctl system install service)",
     "fix-alarms": "see `hbctl status`",
@@ -115,13 +135,18 @@ MESSAGES: dict[str, str] = {
     "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
     "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
     "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",
-    "fix-user": "on {other}: stop the services of {user}, run `groupmod -g {gid} GROUP` and `usermod -u {uid} "
-    "{user}`, then chown its files",
+    "fix-account-user-differs": "on {other}: stop the processes of {name}, run `usermod -u {id} {name}`, then chown "
+    "its local files",
+    "fix-account-group-differs": "on {other}: run `groupmod -g {id} {name}`, then chgrp its local files",
+    "fix-account-user-missing": "on {other}: useradd -r -u {id} {name}",
+    "fix-account-group-missing": "on {other}: groupadd -g {id} {name}",
+    "fix-account-taken": "on {other}, {holder} has the ID {id}: give it an unused one and chown its files, then run "
+    "hbctl doctor --peer again",
+    "fix-unchecked-node": "hbctl doctor --peer",
+    "fix-unchecked-systemd": "run `systemctl status` to see the error",
     "fix-ping-member": "set `ping` in ha.cf to the router's address",
     "fix-link": "run `hbctl system firewall` on both nodes to list the required rules; then check the cable and the "
     "switch",
     "fix-unchecked-peer": "make sure that you can log in with ssh, then run hbctl doctor --peer [USER@]HOST; or run "
     "hbctl doctor on that node",
-    "fix-unchecked-firewall": "run `nft list ruleset` as root to see the error. If the kernel lacks nf_tables, no "
-    "nftables rules apply",
 }

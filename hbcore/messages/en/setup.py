@@ -61,6 +61,8 @@ MESSAGES: dict[str, str] = {
     # preflight checks
     "setup-no-systemd": "systemd is not running, so you must start hbcored yourself once it is configured",
     "setup-heartbeats-blocked": "heartbeats from {other} ({ip}) do not reach UDP port {port} on {device}",
+    "setup-tunnel-blocked": "{other} ({ip}) cannot connect to TCP port {port} on {device} ({reason}), which changes of "
+    "the configuration need",
     "setup-address-in-use": "the virtual IP {ip} is already in use by {holder}",
     "setup-no-ucast": "no ucast line in ha.cf on {sender} would have an address of {receiver}",
     "setup-former-peer": "it is a node of the replaced cluster, and keeps that configuration. If hbcored runs there, "

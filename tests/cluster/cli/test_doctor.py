@@ -1,6 +1,6 @@
 """`hbctl doctor` on a running cluster, judged by its exit code and JSON findings.
 
-A healthy cluster has no findings. Several faults are then injected on node2, and each must be reported both locally and
+A healthy cluster has only notes. Several faults are then injected on node2, and each must be reported both locally and
 from node1 over SSH. The tests share one cluster and depend on their order.
 """
 
@@ -12,8 +12,9 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -29,8 +30,8 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.system
 
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f706156b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
-HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 DISABLE_BOOT_SERVICES = "cd /etc && rm -f rc[2-5].d && mkdir rc2.d rc3.d rc4.d rc5.d"
+HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 SSHD = f"""Port 22
 PidFile none
 HostKey /var/log/ssh/host
@@ -65,17 +66,13 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 DUPLICATE_NAME_ALARMS = {"alarm-duplicate-node-name", "alarm-join-refused"}
 INJECT_FAULTS = """
 cd /etc
-sed 's/^\\(www-data:[^:]*\\):[0-9]*/\\1:4242/' passwd >passwd.new && mv passwd.new passwd
 echo "127.0.1.1 $(uname -n)" >hosts
-ln -s ../init.d/httpd rc3.d/S01httpd
 rm ha.d/resource.d/httpd
 cp /bin/sleep /run/keepalived
-cp /bin/sleep /run/apache2
 nft add table inet wall
 nft add chain inet wall input '{ type filter hook input priority 0; policy accept; }'
 nft add rule inet wall input udp dport 694 drop
 /run/keepalived 1000 </dev/null >/dev/null 2>&1 &
-/run/apache2 1000 </dev/null >/dev/null 2>&1 &
 """
 
 
@@ -117,9 +114,29 @@ def set_up_ssh(c: Cluster, folder: Path) -> None:
     assert result.code == 0, result.err
 
 
-def test_healthy_cluster_has_no_findings(c: Cluster) -> None:
-    for node in HOST:
-        assert doctor(c, node) == (0, {}), node
+def list_problems(findings: Mapping[tuple[str, str], Any]) -> set[tuple[str, str]]:
+    return {key for key, finding in findings.items() if finding["severity"] != "note"}
+
+
+def test_healthy_cluster_has_no_problems_and_the_peer_is_listed_as_unchecked(c: Cluster) -> None:
+    for node, peer in permutations(HOST):
+        code, findings = doctor(c, node)
+        assert (code, list_problems(findings)) == (0, set()), findings
+        assert (HOST[peer], "unchecked-node") in findings and (HOST[node], "unchecked-port") not in findings
+
+
+@pytest.mark.needs("nft")
+def test_firewall_that_passes_only_established_connections_is_found_by_connecting(c: Cluster) -> None:
+    """Like ufw's, its rules keep the heartbeats and the open tunnel working, and their verdict cannot be predicted."""
+    rules = "tcp dport 694 tcp flags syn / syn,ack meta length > 1 drop"
+    chain = f"chain input {{ type filter hook input priority 0; {rules}; }}"
+    assert c.run("node2", "nft", f"table inet ufw {{ {chain}; }}").code == 0
+    try:
+        code, findings = doctor(c, "node1")
+    finally:
+        c.run("node2", "nft", "delete table inet ufw")
+    assert (code, list_problems(findings)) == (1, {(HOST["node1"], "tunnel-port-blocked")}), findings
+    assert HOST["node2"] in findings[HOST["node1"], "tunnel-port-blocked"]["fix"]
 
 
 @pytest.mark.needs("nft", "getent")
@@ -128,19 +145,17 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
     until(lambda: "why-script-missing-here" in alarms(broken, "node2"), 30)
     code, findings = doctor(broken, "node2")
     assert code == 1
+    problems = list_problems(findings)
     fixes = {
         "loopback": host,
-        "service-enabled": "update-rc.d httpd disable",
-        "service-running": "stop apache2",
         "manager-running": "systemctl disable --now keepalived",
-        "port-blocked": "hbctl system firewall",
         "critical": "hbctl status",
     }
-    assert {key for key in findings if not key[1].startswith("script-missing")} == {(host, name) for name in fixes}
+    assert {key for key in problems if not key[1].startswith("script-missing")} == {(host, name) for name in fixes}
     for name, fix in fixes.items():
         assert fix in findings[host, name]["fix"], findings
-    assert len(findings) == len(fixes) + 1, "expected one more finding, for the missing script"
-    assert "inet wall input" in findings[host, "port-blocked"]["text"]
+    assert len(problems) == len(fixes) + 1, "expected one more finding, for the missing script"
+    assert (host, "unchecked-port") in findings
 
 
 @pytest.mark.needs("nft", "sshd", "ssh", "ssh-keygen")
@@ -152,23 +167,11 @@ def test_peer_option_reports_remote_faults_over_ssh(broken: Cluster, tmp_path: P
     local, remote = HOST["node1"], HOST["node2"]
     code, findings = doctor(c, "node1", "--peer")
     assert code == 1
-    assert {name for node, name in findings if node == remote} >= {
-        "loopback",
-        "service-enabled",
-        "service-running",
-        "manager-running",
-        "port-blocked",
-        "uid-mismatch",
-        "link-down",
-    }
+    assert {name for node, name in findings if node == remote} >= {"loopback", "manager-running", "link-down"}
     # The incident is critical while node2 tries to take over, which ends when its periodic check misses the script.
-    assert {name for node, name in findings if node == local} <= {"link-down", "alarms", "critical"}
+    assert {name for node, name in list_problems(findings) if node == local} <= {"link-down", "alarms", "critical"}
     (script,) = [finding for (node, name), finding in findings.items() if name.startswith("script-missing")]
     assert script["node"] == remote and f"{local} has it" in script["fix"]
-    assert (
-        "4242" in findings[remote, "uid-mismatch"]["text"]
-        and "usermod -u 33 www-data" in findings[remote, "uid-mismatch"]["fix"]
-    )
 
 
 def test_unreachable_peer_is_reported(c: Cluster) -> None:

@@ -68,7 +68,7 @@ def list_findings(c: Cluster) -> set[str]:
     checked = map(json.loads, c.hbctl("node2", "config", "check", "--json").out.splitlines())
     problems = [item for item in checked if item["file"] == "haresources" and item["severity"] != "note"]
     texts = {item["code"]: item["text"] for item in problems if not item["code"].startswith("power-loss")}
-    examined = json.loads(c.hbctl("node2", "doctor", "--json").out)
+    examined = [item for item in json.loads(c.hbctl("node2", "doctor", "--json").out) if item["severity"] != "note"]
     assert {
         item["code"]: item["text"].partition(": ")[2] for item in examined if "/haresources" in item["text"]
     } == texts

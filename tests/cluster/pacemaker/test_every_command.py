@@ -134,7 +134,7 @@ def test_doctor_reports_a_configured_hbcored(c: Cluster) -> None:
     ha_cf.write_text("node node1 node2\n")
     result = hbctl(c, "doctor --json")
     ha_cf.unlink()
-    assert [finding["code"] for finding in json.loads(result.out)] == ["two-managers"]
+    assert {finding["code"] for finding in json.loads(result.out)} == {"two-managers", "unchecked-node"}
 
 
 def test_host_can_be_neither_set_up_nor_migrated(c: Cluster) -> None:

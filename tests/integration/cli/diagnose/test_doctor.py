@@ -1,4 +1,4 @@
-"""Test `hbctl doctor`: collecting facts from real files, sockets and rulesets, and turning them into findings."""
+"""Test `hbctl doctor`: collecting facts from real files and sockets, and turning them into findings."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ import os
 import socket
 import string
 import subprocess
+import sys
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 import pytest
@@ -17,23 +18,23 @@ import pytest
 from hbcore.admin.check import readiness
 from hbcore.admin.doctor import collect
 from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
+from hbcore.agents.lookup import AgentPaths
 from hbcore.api.node_facts import (
-    BlockedPort,
     ClusterManagerFact,
     ConfigFileDigest,
     ConfigProblemFact,
+    FailedConnection,
     HeldGroupFact,
     LinkFact,
     NodeFacts,
     OccupiedPort,
     ServiceFact,
-    UnknownFileOwner,
-    UserFact,
+    UncheckedFact,
+    UncheckedSubject,
 )
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.config.load import load_config
 from hbcore.host import procfs
-from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import SECOND, Severity
 from tests.support.config.invalid_configs import BASE, write_config
@@ -56,17 +57,24 @@ def hbctl(*args: str, stdin: str = "", **env: str) -> subprocess.CompletedProces
 def root(tmp_path: Path) -> Path:
     """The root directory of a host without systemd, on which nothing is enabled or running."""
     host_root = tmp_path / "machine"
-    for folder in ("etc/rc3.d", "proc"):
+    for folder in ("etc/rc3.d", "etc/init.d", "proc"):
         (host_root / folder).mkdir(parents=True)
+    write_script(host_root / "etc/init.d/apache2")
     return host_root
+
+
+def write_script(path: Path) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("#!/bin/sh\necho $1\n")
+    path.chmod(0o755)
 
 
 def managed_services(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     folder = tmp_path / "ha.d"
     config = load_config(folder if folder.exists() else write_config(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
-    running = {name for _, name in procfs.list_processes(root)}
-    return {(s.unit, s.enabled, s.running) for s in collect.find_managed_services(config, root, running)}
+    paths = AgentPaths(folder, init_dir=root / "etc/init.d")
+    return {(s.unit, s.enabled, s.running) for s in collect.find_managed_services(config.groups, paths, root)}
 
 
 def add_process(root: Path, pid: int, name: str) -> None:
@@ -74,18 +82,26 @@ def add_process(root: Path, pid: int, name: str) -> None:
     (root / "proc" / str(pid) / "comm").write_text(f"{name}\n")
 
 
-def test_disabled_and_stopped_service_is_not_collected(root: Path, tmp_path: Path) -> None:
-    add_process(root, 10, "apache2ctl")
-    assert managed_services(root, tmp_path) == set()
-
-
-def test_without_systemd_services_are_found_from_rc_links_and_processes(root: Path, tmp_path: Path) -> None:
+def test_without_systemd_services_are_found_from_rc_links(root: Path, tmp_path: Path) -> None:
     (root / "etc/rc3.d/K01apache2").symlink_to("../init.d/apache2")
     assert managed_services(root, tmp_path) == set()
     (root / "etc/rc3.d/S01apache2").symlink_to("../init.d/apache2")
     assert managed_services(root, tmp_path) == {("apache2", True, False)}
+
+
+@pytest.mark.parametrize("name", ["httpd", "apache2"])
+def test_service_with_a_similar_name_is_not_blamed_and_the_script_is_listed_as_unchecked(
+    root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    monkeypatch.setenv("HBCORE_NODE", "node1")
+    monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
+    config_dir = write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {name}\n"})
+    write_script(config_dir / "resource.d" / name)
+    (root / "etc/rc3.d/S01apache2").symlink_to("../init.d/apache2")
     add_process(root, 10, "apache2")
-    assert managed_services(root, tmp_path) == {("apache2", True, True)}
+    facts = collect.collect_facts(config_dir, root)
+    assert not facts.services
+    assert {UncheckedFact("starter", name), UncheckedFact("init"), UncheckedFact("network")} <= set(facts.unchecked)
 
 
 @pytest.mark.parametrize(("node", "is_server"), [("node2", True), ("node3", False)])
@@ -96,8 +112,9 @@ def test_witness_may_run_its_own_services_and_needs_no_mount_points(
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
     files = {"ha.cf": f"{BASE['ha.cf']}node node3\n", "hbcore.yaml": "schema: 1\nwitness: [node3]\n"}
     config_dir = write_config(tmp_path / "ha.d", {**BASE, **files, "haresources": RESOURCES})
-    add_process(root, 10, "apache2")
+    (root / "etc/rc3.d/S01apache2").symlink_to("../init.d/apache2")
     facts = collect.collect_facts(config_dir, root)
+    assert bool(facts.mounts) is is_server
     assert bool(facts.services) is ("mount-point-missing" in {item.code for item in facts.problems}) is is_server
 
 
@@ -139,37 +156,33 @@ def test_owner_of_a_bound_udp_port_is_detected(family: int, address: str) -> Non
     assert list(procfs.find_udp_port_owners(Path("/"), {port})) == []
 
 
-def test_hostnames_are_resolved_and_service_users_are_found(tmp_path: Path) -> None:
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root runs validate-all")
+@pytest.mark.system
+@pytest.mark.needs("unshare")
+def test_validation_that_does_not_finish_is_listed_as_unchecked(tmp_path: Path) -> None:
+    folder = write_config(tmp_path / "ha.d", {**BASE, "haresources": "node1 ocf:site:app\n"})
+    agent = tmp_path / "lib/ocf/resource.d/site/app"
+    write_script(agent)
+    agent.write_text('#!/bin/sh\n[ "$1" != validate-all ] || kill -9 $$\n')
+    script = f'mount -t overlay -o lowerdir={tmp_path}/lib:/usr/lib none /usr/lib && exec "$@"'
+    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "doctor", "--json", "--config", str(folder)]
+    env = {**os.environ, "HBCORE_NODE": "node1", "HBCORE_RUNTIME": str(tmp_path)}
+    command = ["unshare", "--mount", "sh", "-c", script, "sh", *argv]
+    result = subprocess.run(command, env=env, capture_output=True, timeout=60, check=False)
+    assert "agent-validation-unchecked" in {finding["code"] for finding in json.loads(result.stdout)}
+
+
+def test_hostnames_are_resolved() -> None:
     assert set(collect.resolve_hostname("localhost")) <= {"127.0.0.1", "::1"} and collect.resolve_hostname("localhost")
     assert collect.resolve_hostname("no-such-name.invalid") == []
-    ha_cf = BASE["ha.cf"] + "respawn daemon /bin/true\n"
-    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
-    assert config is not None
-    assert "daemon" in {user.name for user in collect.find_service_users(config)}
-    assert "root" not in {user.name for user in collect.find_service_users(config)}
 
 
-# -- firewall ----------------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.needs("nft", "unshare")
-def test_heartbeat_ports_blocked_by_the_firewall_are_detected() -> None:
-    text = """table inet filter { chain input { type filter hook input priority 0; policy drop;
-      ct state established,related accept; udp dport 695 accept; }; }"""
-    argv = ["unshare", "-rn", "sh", "-ec", "nft -f - && nft -j list ruleset"]
-    listed = subprocess.run(argv, input=text, capture_output=True, text=True, timeout=60, check=True).stdout
-    rules = json.loads(listed)["nftables"]
-    heartbeats = [
-        SimulatedPacket("in", "eth0", 694, False, destination="225.0.0.1"),
-        SimulatedPacket("in", "eth0", 694, False, source="10.0.0.2"),  # counts as a reply to this node's heartbeats
-        SimulatedPacket("in", "eth1", 695, True, destination="ff05::694"),
-        SimulatedPacket("in", "eth1", 694, True, destination="ff05::694"),
-    ]
-    chain = "inet filter input"
-    assert list(collect.find_blocked_ports(rules, heartbeats)) == [
-        BlockedPort("eth0", 694, chain),
-        BlockedPort("eth1", 694, chain),
-    ]
+def test_address_is_reported_only_if_none_of_its_ports_accepts_a_connection() -> None:
+    with socket.create_server(("127.0.0.2", 0)) as server, socket.socket() as closed:
+        closed.bind(("", 0))
+        ports = [closed.getsockname()[1], server.getsockname()[1]]
+        failed = collect.find_failed_connections({"node2": ["127.0.0.2", "127.0.0.3"]}, ports)
+    assert [(item.peer, item.address, item.port) for item in failed] == [("node2", "127.0.0.3", port) for port in ports]
 
 
 # -- diagnosis ---------------------------------------------------------------------------------------------------------
@@ -223,7 +236,6 @@ def test_two_healthy_nodes_have_no_findings() -> None:
         ({"audited": True}, "audit-flood", "-a never,exclude -F msgtype=NETFILTER_CFG"),
         ({"daemon_running": False}, "daemon-stopped", "systemctl enable --now hbcored"),
         ({"enabled_at_boot": False}, "daemon-not-enabled", "systemctl enable hbcored"),
-        ({"unknown_owners": [UnknownFileOwner("web", "/srv/www", 4242)]}, "unknown-owner", "chown -R USER /srv/www"),
         ({"uname": "other"}, "node-name-override", "hostnamectl set-hostname node2"),
         ({"resolved_addresses": ["127.0.1.1"]}, "loopback", "10.0.0.2 node2"),
         ({"resolved_addresses": []}, "unresolved", "10.0.0.2 node2"),
@@ -241,9 +253,8 @@ def test_two_healthy_nodes_have_no_findings() -> None:
         ),
         ({"managers": [ClusterManagerFact("heartbeat", False)]}, "manager-enabled", "systemctl disable heartbeat"),
         ({"occupied_ports": [OccupiedPort(694, "ha_old")]}, "port-in-use", "stop ha_old"),
-        ({"blocked_ports": [BlockedPort("eth0", 694, "inet filter input")]}, "port-blocked", "hbctl system firewall"),
         (
-            {"blocked_ports": [BlockedPort("eth0", 694, "inet filter input", "tcp")]},
+            {"failed_connections": [FailedConnection("node1", "10.0.0.1", 694, "Connection timed out")]},
             "tunnel-port-blocked",
             "hbctl system firewall",
         ),
@@ -303,6 +314,19 @@ def test_differing_config_files_are_reported() -> None:
     )
 
 
+def test_unreadable_file_is_unchecked_and_a_file_that_only_the_peer_has_differs(tmp_path: Path) -> None:
+    (tmp_path / "authkeys").mkdir()  # not even root can read it
+    local = with_changes(HEALTHY, files=list(collect.compute_file_digests(tmp_path)))
+    remote = with_changes(PEER, files=[ConfigFileDigest("authkeys", "12ac"), ConfigFileDigest("hbcore.yaml", "2" * 16)])
+    for first, second in ((local, remote), (remote, local)):
+        assert codes(diagnose_pair(first, second, 0, 0)) == ["config-differs", "unchecked-files"]
+
+
+def test_running_service_is_not_blamed_if_the_daemon_cannot_be_asked() -> None:
+    facts = with_changes(PEER, services=[service(runs=True)], unchecked=[UncheckedFact("daemon")])
+    assert codes(diagnose_node(facts)) == ["unchecked-daemon"]
+
+
 def test_ha_cf_may_differ_in_interface_names(tmp_path: Path) -> None:
     def compute_digests(ha_cf: str) -> list[ConfigFileDigest]:
         (tmp_path / "ha.cf").write_text(ha_cf)
@@ -319,7 +343,7 @@ def test_running_service_of_an_owned_group_is_not_a_finding() -> None:
 @pytest.mark.parametrize("offset_ns", [3 * SECOND, -3 * SECOND])
 def test_clock_offset_is_reported_only_beyond_the_measurement_error(offset_ns: int) -> None:
     assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, SECOND)) == ["clock-skew"]
-    assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, 2 * SECOND)) == []
+    assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, 2 * SECOND)) == ["unchecked-clock"]
 
 
 def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
@@ -330,17 +354,11 @@ def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
     assert codes(diagnose_pair(HEALTHY, with_changes(PEER, node="node7"), 0, 0)) == ["unlisted-host"]
 
 
-def test_link_ping_node_and_user_problems_are_found_by_comparing_nodes() -> None:
-    local = with_changes(HEALTHY, users=[UserFact("mysql", 100, 101), UserFact("www-data", 33, 33)], pings=["10.0.0.2"])
-    remote = with_changes(
-        PEER, users=[UserFact("mysql", 102, 101), UserFact("www-data", 33, 33), UserFact("bind", 5, 5)]
-    )
-    remote = with_changes(remote, links=[LinkFact("eth0", "one-way", ""), LinkFact("eth1", "up", "")])
-    assert codes(diagnose_pair(local, remote, 0, 0)) == ["link-down", "ping-member", "uid-mismatch"]
-    assert codes(diagnose_pair(with_changes(local, daemon_running=False), remote, 0, 0)) == [
-        "ping-member",
-        "uid-mismatch",
-    ]
+def test_link_and_ping_node_problems_are_found_by_comparing_nodes() -> None:
+    local = with_changes(HEALTHY, pings=["10.0.0.2"])
+    remote = with_changes(PEER, links=[LinkFact("eth0", "one-way", ""), LinkFact("eth1", "up", "")])
+    assert codes(diagnose_pair(local, remote, 0, 0)) == ["link-down", "ping-member"]
+    assert codes(diagnose_pair(with_changes(local, daemon_running=False), remote, 0, 0)) == ["ping-member"]
 
 
 def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
@@ -356,18 +374,21 @@ def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
 def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
     findings = [
         *diagnose_node(
-            with_changes(HEALTHY, unchecked=["firewall"], uname="x", managers=[ClusterManagerFact("corosync", True)])
+            with_changes(
+                HEALTHY, unchecked=[UncheckedFact("sets")], uname="x", managers=[ClusterManagerFact("corosync", True)]
+            )
         )
     ]
     assert [finding.severity for finding in sort_findings([*findings, *findings])] == list(Severity)
-    assert not has_problems(diagnose_node(with_changes(HEALTHY, unchecked=["firewall"])))
+    assert not has_problems(diagnose_node(with_changes(HEALTHY, unchecked=[UncheckedFact("sets")])))
 
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
     paths = [*ROOT.glob("hbcore/admin/doctor/*.py"), *ROOT.glob("hbcore/admin/provision/*.py")]
     paths += [ROOT / "hbcore/cli/diagnose/doctor.py"]
     source = "".join(path.read_text() for path in paths)
-    known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
+    # The codes about accounts are composed; test_doctor_owners.py produces each of them.
+    known = [code for code in CATALOG if code.startswith(("dr-", "fix-")) and "-account-" not in code]
     assert len(known) > 40
     for code in known:
         assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unchecked-" in code, code
@@ -379,19 +400,17 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
         managers=[ClusterManagerFact("cman", True)],
         occupied_ports=[OccupiedPort(1, "")],
         alarms=["alarm-link"],
-        unknown_owners=[UnknownFileOwner("a", "b", 1)],
         enabled_at_boot=False,
-        blocked_ports=[BlockedPort("a", 1, "b")],
-        users=[UserFact("u", 1, 1)],
+        failed_connections=[FailedConnection("a", "b", 1, "c")],
         pings=["10.0.0.2"],
         links=[LinkFact("eth0", "down", "")],
-        unchecked=["firewall"],
+        unchecked=[UncheckedFact(subject, "a") for subject in get_args(UncheckedSubject)],
         files=[ConfigFileDigest("authkeys", "1"), ConfigFileDigest("ha.cf", "1")],
     )
-    remote = with_changes(PEER, users=[UserFact("u", 2, 2)], node="node3", files=[ConfigFileDigest("ha.cf", "2")])
+    remote = with_changes(PEER, node="node3", files=[ConfigFileDigest("ha.cf", "2")])
     for finding in [*diagnose_node(local), *diagnose_node(local, remote), *diagnose_pair(local, remote, 9 * SECOND, 0)]:
-        assert finding.code in CATALOG and finding.fix in CATALOG
-        for text in (finding.format_text(), format_message(finding.fix, **finding.args)):
+        assert finding.code in CATALOG and finding.fix in ("", *CATALOG)
+        for text in (finding.format_text(), finding.format_fix()):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text
 
 
