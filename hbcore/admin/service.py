@@ -118,8 +118,6 @@ def check_unit() -> None:
 
 def start() -> None:
     """Start the unit and wait until hbcored answers. Raises ControlError if it does not."""
-    if read_unit_property("SubState") == "stop-post":  # the pause after a failed start, whose result a job would get
-        run_command("systemctl", "stop", UNIT_NAME)
     run_command("systemctl", "start", UNIT_NAME)
     _wait_for_daemon(get_runtime_dir())
 

@@ -110,7 +110,7 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
 
     two.run("one", "python -m hbcore.cli.hbctl cluster stop")
     two.wait_served("two", 60)
-    time.sleep(4)  # the unit has Restart=always, and pauses for 3 s after a failure
+    time.sleep(4)  # the unit has Restart=always
     assert two.run("one", "systemctl is-active hbcored").strip() == "inactive"
     assert two.run("one", "systemctl is-active web").strip() == "inactive"
     until(lambda: two.run("two", "systemctl is-active web").strip() == "active", 30)  # it starts after the address
