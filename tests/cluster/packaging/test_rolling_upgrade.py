@@ -163,15 +163,11 @@ def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releas
             until(lambda: c.pids("node2", "pulse") == pulse)
             c.power_off("node2")
             c.power_on("node2")
-            for node in HOST:
-                until(partial(has_alarm, c, node, "alarm-incompatible-version"), 30)
+            until(lambda: "alarm-incompatible-version" in alarms(c, "node2"), 30)
+            until(lambda: "alarm-no-heartbeat" in alarms(c, "node1"), 30)  # it has lost a peer that it had heard
             wait_event(c, "node2", "peer-unreadable")
             assert "why-unreadable" in placement_reasons(c, "node2")
         assert_nothing_lost(c.report(started_at))
-
-
-def has_alarm(c: Cluster, node: str, code: str) -> bool:
-    return code in alarms(c, node)
 
 
 def test_rolling_upgrade_of_three_nodes_survives_a_failover_midway() -> None:
