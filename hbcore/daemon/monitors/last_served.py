@@ -1,4 +1,4 @@
-"""Remember when each group last served on this node with its present resources (docs/decisions/0066).
+"""Remember when each group last served on this node with its present resources (docs/decisions/0064).
 
 The times are stored by a digest of the resources, so they follow a renamed group, and do not apply to an edited one.
 Neither the engine nor health depends on them. A file that is missing or damaged leaves every group untested.
