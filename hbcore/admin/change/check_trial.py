@@ -26,7 +26,7 @@ from hbcore.api.schema.changes import ApplyResult
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.config.load import parse_draft
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import CheckDef, GroupDef
+from hbcore.model.config import CheckDef, CheckKind, GroupDef
 from hbcore.model.group_change import list_stops
 
 TRIAL_TIMEOUT_S = 180.0  # the daemon ends a request before that
@@ -46,6 +46,15 @@ class CheckTrial(Struct, frozen=True):
     group: str
     resource: str
     nodes: tuple[str, ...]
+
+
+class _Behavior(Struct, frozen=True):
+    """The settings of a check on which the result of a single run depends."""
+
+    kind: CheckKind
+    target: str
+    user: str
+    timeout_ns: int
 
 
 def add_trials(plan: ChangePlan, draft: Changeset) -> ChangePlan:
@@ -87,7 +96,7 @@ def list_trials(draft: Changeset, owners: Mapping[str, str], adopted: Mapping[Re
     old_groups = {group.name: group for group in old_config.groups}
     predecessors = draft.group_match.predecessors
     new_ips = new_config.virtual_ips - old_config.virtual_ips
-    trials: dict[tuple[object, ...], CheckTrial] = {}  # groups can share a check
+    trials: dict[tuple[_Behavior, tuple[str, ...]], CheckTrial] = {}  # groups can share a check
     for group in new_config.groups:
         old = old_groups.get(predecessors.get(group.name, ""))
         owner = owners.get(old.name, "") if old else ""
@@ -125,9 +134,8 @@ def _list_resource_trials(group: GroupDef, old: GroupDef | None, running: Mappin
             yield CheckTrial(resource.check, group.name, resource.name, nodes)
 
 
-def _get_behavior(check: CheckDef) -> tuple[object, ...]:
-    """Return the settings on which the result of a single run depends."""
-    return check.kind, check.target, check.user, check.timeout_ns
+def _get_behavior(check: CheckDef) -> _Behavior:
+    return _Behavior(check.kind, check.target, check.user, check.timeout_ns)
 
 
 def _names_address(check: CheckDef, ip: str) -> bool:

@@ -57,7 +57,10 @@ class ChangeRequest(AdminRequest, frozen=True, kw_only=True):
         return shlex.join(["hbctl", *self.COMMAND.split(), *map(mask_secrets, self.list_arguments())])
 
     def with_exclusive(self, value: str) -> ChangeRequest:
-        """Return this request with the answer to its `DraftResult.overlap`. Only one that adds resources gets that."""
+        """Return this request with its group's `exclusive` set, which answers `DraftResult.overlap`.
+
+        Only the requests that add resources implement this, because only their previews ask.
+        """
         raise NotImplementedError
 
     def list_arguments(self) -> Iterator[str]:

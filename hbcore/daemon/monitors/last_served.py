@@ -29,7 +29,14 @@ MAX_RECORDS = 4 * MAX_GROUPS  # those of earlier resources are kept, because an 
 
 
 class _Run(msgspec.Struct, frozen=True):
-    """A period in which a group serves. `failures` and `earlier_at` are its fail count and its time before that."""
+    """A period in which a group serves.
+
+    Attributes:
+        digest: That of the group's resources.
+        began_ns: When the period began.
+        failures: The group's fail count at that time.
+        earlier_at: The Unix time that was on record then, which a failure during the probation restores.
+    """
 
     digest: str
     began_ns: int
@@ -43,7 +50,8 @@ class LastServedMonitor:
     def __init__(self, state: EngineState, state_dir: Path) -> None:
         self._state = state
         self._path = state_dir / LAST_SERVED_FILE
-        self._writer = AsyncWriter(self._write, lambda count: msgspec.json.encode(self._times))
+        # Each write replaces the file, so the present contents make up for any that a stalled disk has dropped.
+        self._writer = AsyncWriter(self._write, lambda dropped: msgspec.json.encode(self._times))
         self._times: dict[str, float] = {}  # Unix times, by the digest of the resources
         with contextlib.suppress(OSError, msgspec.DecodeError, UnicodeDecodeError):
             self._times = msgspec.json.decode(self._path.read_bytes(), type=dict[str, float])
