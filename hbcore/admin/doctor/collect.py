@@ -81,6 +81,8 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     problems = [item for item in checked.problems if item.code != "alarm-unit-enabled"]  # `services` has them all
     status, daemon_error = _query_status()
     processes = {name for _, name in list_processes(root)}
+    local_ips = procfs_net.list_local_addresses(root / "proc")
+    is_root = os.geteuid() == 0
     facts = NodeFacts(
         node=node,
         uname=os.uname().nodename,
@@ -88,13 +90,13 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         has_config_dir=config_dir.exists(),
         problems=convert_problems(config_dir, problems),
         resolved_addresses=resolve_hostname(node),
-        addresses=sorted(procfs_net.list_local_addresses(root / "proc"))[:MAX_ITEMS],
+        addresses=sorted(local_ips)[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
         daemon_running=daemon_error != "no-daemon",
         files=list(compute_file_digests(config_dir)),
-        audited=os.geteuid() == 0 and is_netfilter_audited(root, processes),
+        audited=is_root and is_netfilter_audited(root, processes),
     )
-    if os.geteuid() != 0:
+    if not is_root:
         facts = _add_unchecked(facts, UncheckedFact("root"))
     if status is not None:
         facts = _add_status(facts, status, config)
@@ -109,10 +111,11 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         facts,
         nodes=list(config.nodes),
         pings=list(config.pings),
-        held_groups=list(find_held_groups(config, node, procfs_net.list_local_addresses(root / "proc")))[:MAX_ITEMS],
+        held_groups=list(find_held_groups(config, node, local_ips))[:MAX_ITEMS],
         mounts=scan_mounts(config.groups, root)[:MAX_ITEMS],
     )
-    return _add_large_set(_add_ports(facts, config, status, root), config)
+    facts = _add_ports(facts, config, status, root)
+    return _add_large_set(facts, config)
 
 
 def _add_unchecked(facts: NodeFacts, item: UncheckedFact) -> NodeFacts:
@@ -152,7 +155,10 @@ def _add_services(facts: NodeFacts, config: ClusterConfig | None, root: Path, pr
 
 
 def _add_ports(facts: NodeFacts, config: ClusterConfig, status: ClusterStatus | None, root: Path) -> NodeFacts:
-    """Connect to each peer that is up. Whether UDP arrives is shown by hbcored's heartbeats, and so by its alarms."""
+    """Add the peers whose TCP port is closed or, if hbcored is stopped, the programs that hold its UDP ports.
+
+    Whether UDP arrives needs no probe, because hbcored raises an alarm if heartbeats do not.
+    """
     ports = sorted({link.port for link in config.links if link.is_network})
     if not facts.daemon_running:
         facts = replace(facts, occupied_ports=list(find_occupied_ports(root, set(ports))))

@@ -31,8 +31,8 @@ def _diagnose_standby(status: ClusterStatus, node: str) -> Iterator[DoctorFindin
     if ran := [f"{group.display_name} ({format_date(at)})" for group, at in standbys if at is not None]:
         yield DoctorFinding(node, Severity.NOTE, "dr-standby-ran", "", {"groups": ", ".join(ran)})
     if untested := [group for group, at in standbys if at is None]:
-        testable = [group.display_name for group in untested if can_test_failover(group)]
-        args = {"groups": ", ".join(group.display_name for group in untested), "group": next(iter(testable), "")}
+        testable = next((group.display_name for group in untested if can_test_failover(group)), "")
+        args = {"groups": ", ".join(group.display_name for group in untested), "group": testable}
         yield DoctorFinding(node, Severity.NOTE, "dr-standby-untested", "fix-standby-test" if testable else "", args)
     is_candidate = any(node in group.prefer for group in status.groups)
     has_answered = any(record.node == node for group in status.groups for record in group.last_served)

@@ -26,7 +26,7 @@ from hbcore.model.config import ClusterConfig, Media, Severity
 # hbcored only warns about these, because an interface may appear later. A new node must have it now.
 MISSING_INTERFACE_CODES = ("device-missing", "address-no-subnet", "address-no-prefix", "address-device-down")
 # Provisioning starts the daemons, probes the network and inspects the services itself, and concerns only its own hosts.
-COVERED_CODES = (
+IGNORED_DOCTOR_CODES = (
     "dr-daemon-stopped",
     "dr-unchecked-network",
     "dr-unchecked-port",
@@ -48,7 +48,7 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
     findings = [
         _adapt_finding(finding)
         for finding in diagnose_nodes(first, {peer.facts.node: peer for peer in peers})
-        if finding.code not in COVERED_CODES
+        if finding.code not in IGNORED_DOCTOR_CODES
     ]
     findings += (
         DoctorFinding(host.node, Severity.WARNING, "setup-no-systemd", "")
@@ -66,9 +66,16 @@ def check_hosts(hosts: Sequence[Host], drafts: Mapping[str, FileContents]) -> li
 
 def _keep_relevant_facts(node: ExaminedNode) -> ExaminedNode:
     """Drop what provisioning fixes, and the state of a daemon that may still be waiting for its peers."""
-    facts = replace(node.facts, alarms=[], critical_incidents=[], links=[], files=[], enabled_at_boot=True)
-    facts = replace(facts, failed_connections=[])
-    facts = replace(facts, services=[service for service in facts.services if not rules.is_systemd_unit(service)])
+    facts = replace(
+        node.facts,
+        alarms=[],
+        critical_incidents=[],
+        links=[],
+        failed_connections=[],
+        files=[],
+        enabled_at_boot=True,
+        services=[service for service in node.facts.services if not rules.is_systemd_unit(service)],
+    )
     return replace(node, facts=facts)
 
 
@@ -129,7 +136,7 @@ def _probe_heartbeats(hosts: Sequence[Host], all_paths: Sequence[_HeartbeatPath]
             )
             for host in hosts
         }
-        results = dict(zip(requests, _exchange_datagrams(hosts, requests), strict=True))
+        results = dict(zip(requests, _run_probes(hosts, requests), strict=True))
         for path in paths:
             args = {"other": path.sender, "ip": path.source_ip, "port": port, "device": path.device}
             if not path.to_member and path.source_ip not in results[path.receiver].heard:
@@ -160,7 +167,7 @@ def _list_heartbeat_paths(hosts: Sequence[Host], config: ClusterConfig) -> list[
     ]
 
 
-def _exchange_datagrams(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[LinkProbeResult]:
+def _run_probes(hosts: Sequence[Host], requests: Mapping[str, ProbeHeartbeats]) -> list[LinkProbeResult]:
     return run_on_each(hosts, lambda host: host.channel.query(requests[host.node]))
 
 
