@@ -21,8 +21,8 @@ def examine_standbys(channel: AdminChannel, facts: NodeFacts) -> list[DoctorFind
         return []
     try:
         status = channel.query(ReadStatus(merged=True))
-    except ControlError:  # the other rules report a daemon that does not answer
-        return []
+    except ControlError:
+        return [DoctorFinding(facts.node, Severity.NOTE, "dr-standby-unknown", "")]
     return [finding for node in status.nodes for finding in _diagnose_standby(status, node.name)]
 
 

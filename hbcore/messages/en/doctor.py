@@ -52,7 +52,8 @@ MESSAGES: dict[str, str] = {
     "dr-unknown-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
     "dr-standby-ran": "last ran here with the present resources: {groups}",
     "dr-standby-untested": "untested, because no start with the present resources is on record here: {groups}",
-    "dr-standby-unknown": "not checked when its groups last ran: it does not answer, or has another configuration",
+    "dr-standby-unknown": "not checked: when its groups last ran, because it does not answer or has another "
+    "configuration",
     "fix-standby-test": "run `hbctl group test {group}`, which moves the group to each node and back",
     "dr-unlisted-host": "host name {node} is not among the nodes in ha.cf ({nodes})",
     "dr-ahead": "ahead of",
