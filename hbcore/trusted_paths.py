@@ -76,7 +76,7 @@ def find_replaceable(path: Path) -> Path | None:
 
 def resolve_trusted_links(path: str, links_left: int = MAX_LINKS) -> str:
     """Like `os.path.realpath` for an absolute path, but leave unresolved whatever another user can replace."""
-    whole = Path(path)
+    whole = Path("/", path.lstrip("/"))  # pathlib and normpath would keep two leading slashes
     with contextlib.suppress(OSError):  # the rest does not exist
         for step in (*reversed(whole.parents), whole):
             info = step.lstat()
@@ -85,7 +85,7 @@ def resolve_trusted_links(path: str, links_left: int = MAX_LINKS) -> str:
             if stat.S_ISLNK(info.st_mode) and links_left:
                 target = step.parent / step.readlink() / whole.relative_to(step)
                 return resolve_trusted_links(str(target), links_left - 1)
-    return os.path.normpath(path)
+    return os.path.normpath(whole)
 
 
 def can_be_redirected(path: Path) -> bool:

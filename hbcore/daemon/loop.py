@@ -38,7 +38,7 @@ from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
-from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims, is_unmounted
+from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
@@ -187,6 +187,7 @@ class DaemonLoop:
         self._output_dir = self._runtime / "output"
         self._output_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._unit_gates = UnitGateDriver(self._engine.state, search_paths, self._runtime)
+        self._release_check = ReleaseCheck(self._engine.state, self._runtime / "mounted")
         self._runner = ResourceRunner(
             node=hello.node,
             paths=search_paths,
@@ -201,7 +202,7 @@ class DaemonLoop:
             find_full_disks=free_space.find_full_filesystems,
             secrets=self._secret_resolver,
             prepare_unit_start=self._unit_gates.prepare_start,
-            is_unmounted=is_unmounted,
+            is_unmounted=self._release_check.is_unmounted,
             has_systemd=has_systemd(),
         )
         handover_files.restore_outputs(
@@ -230,7 +231,6 @@ class DaemonLoop:
         )
         self._boost = PriorityBoost()
         self._claims = StandbyClaims(self._engine.state, self._tasks)
-        self._release_check = ReleaseCheck(self._engine.state, self._runtime / "mounted")
         self._executor = EffectExecutor(
             runner=self._runner,
             hooks=self._hooks,

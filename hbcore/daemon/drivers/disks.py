@@ -127,6 +127,10 @@ class ReleaseCheck:
             and (disk := self._busy.get(entry.resource.instance_name))
         ]
 
+    async def is_unmounted(self, resource: Resource) -> bool:
+        """Like the function `is_unmounted`, with the device that was accepted for the resource."""
+        return await is_unmounted(resource, find_block_device(self._mounted.get(resource.instance_name, "")))
+
     def prepare(self, run: RunOperation) -> None:
         """Note what is mounted. Call this before an operation."""
         directory = find_mount_point(run.resource)
@@ -283,11 +287,12 @@ class ReleaseCheck:
             (self._directory / resource.instance_name).unlink()
 
 
-async def is_unmounted(resource: Resource) -> bool:
+async def is_unmounted(resource: Resource, accepted: BlockDevice | None = None) -> bool:
     """True if a Filesystem resource is certainly not mounted on its directory. False if it may be, or is no such thing.
 
     Every symbolic link is followed, because the agent may have mounted through it. If another user's link leads to a
-    foreign mount, that does not count: the stop would unmount whatever that user has chosen.
+    foreign mount, that does not count: the stop would unmount whatever that user has chosen. The `accepted` device is
+    never foreign, wherever the configured name leads by now.
     """
     directory = find_mount_point(resource)
     if resource.filesystem is None or not directory or _find_mount(directory) is not None:
@@ -301,7 +306,10 @@ async def is_unmounted(resource: Resource) -> bool:
     mount = _select_mount(mounts, target)
     if mount is None:
         return True
-    return bool(_describe_wrong_mount(resource, mount)) and resolve_trusted_links(configured) != target
+    if accepted is not None and block_devices.is_mount_of(mount, accepted):
+        return False
+    is_redirected = resolve_trusted_links(configured) != target
+    return is_redirected and bool(_describe_wrong_mount(resource, mount))
 
 
 def _find_mount(directory: str) -> MountEntry | None:

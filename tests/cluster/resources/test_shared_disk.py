@@ -373,6 +373,21 @@ def test_mount_to_which_another_user_links_the_mount_point_is_left_alone(tmp_pat
 
 
 @pytest.mark.slow
+def test_disk_behind_another_users_link_is_unmounted_after_its_name_has_moved(tmp_path: Path) -> None:
+    (tmp_path / "restored").mkdir()
+    mount = f"Filesystem::{DISK}::/srv/app/data::ext4"
+    with SharedDisk(tmp_path / "restored", ["node1"]) as restored, running_pair(tmp_path, mount) as (c, disk):
+        run_hbctl(c, "group stop db")
+        script = "rmdir /srv/app/data; mkdir /srv/real; chown nobody /srv/app; ln -s /srv/real /srv/app/data"
+        assert c.run("node1", "sh", "-ec", script).code == 0
+        run_hbctl(c, "group start db")
+        assert disk.mounted_on() == ["node1"]
+        restored.attach(c)  # as after `lvrename`
+        run_hbctl(c, "group stop db")
+        assert (disk.mounted_on(), c.fence_count()) == ([], 0)
+
+
+@pytest.mark.slow
 def test_disk_is_not_claimed_through_a_link_that_another_user_can_replace(tmp_path: Path) -> None:
     with running_pair(tmp_path) as (c, disk):
         until(lambda: is_claimed(c, "node2"))

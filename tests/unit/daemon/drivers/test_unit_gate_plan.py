@@ -97,6 +97,11 @@ def test_mount_gates_follow_a_symbolic_link(tmp_path: Path) -> None:
     assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
 
 
+def test_mount_gates_ignore_repeated_slashes() -> None:
+    gates = plan_mount_gates([make_group(make_mount("//srv//pg/"))], "/dev/sdb /srv/pg ext4 defaults 0 2")
+    assert gates.keys() == {"srv-pg.mount", "systemd-fsck@dev-sdb.service"}
+
+
 def test_mount_gates_follow_no_link_that_another_user_can_replace(tmp_path: Path) -> None:
     shared = tmp_path / "shared"
     (shared / "data").mkdir(parents=True)
