@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import shutil
 import socket
+import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -58,7 +61,7 @@ FIRST_SERVICES = (
 
 
 def measure_failover(network: Network, tree: Path, package: Path, service: FirstService) -> float:
-    """Set up three nodes, cut the owner's power, and return the seconds until a client gets an answer again.
+    """Set up three nodes, cut the owner's power, and return a client's longest wait for an answer, in seconds.
 
     Args:
         network: A network without containers.
@@ -81,7 +84,22 @@ def measure_failover(network: Network, tree: Path, package: Path, service: First
     until(lambda: service.is_answering(network), WAIT_S)
     until(lambda: all(node.execute("hbctl health").returncode == 0 for node in nodes), WAIT_S, 1)
     (owner,) = (node for node in nodes if f" {VIP}/" in node.run("ip -o address"))
-    cut_at = time.monotonic()
-    owner.power_off()
-    until(lambda: service.is_answering(network), WAIT_S, 0.01)
-    return time.monotonic() - cut_at
+    answered_at: list[float] = []
+    is_done = threading.Event()
+
+    def run_client() -> None:
+        while not is_done.wait(0.01):
+            if service.is_answering(network):
+                answered_at.append(time.monotonic())
+
+    with ThreadPoolExecutor(1) as pool:  # removing a container can take longer than the failover
+        client = pool.submit(run_client)
+        try:
+            until(lambda: answered_at, WAIT_S)
+            owner.power_off()
+            off_at = time.monotonic()
+            until(lambda: answered_at[-1] > off_at, WAIT_S)
+        finally:
+            is_done.set()
+        client.result()
+    return max(later - earlier for earlier, later in pairwise(answered_at))
