@@ -117,7 +117,8 @@ def fuzz_datagrams(count: int, seed: int, config: ClusterConfig, keys: Keyring) 
             yield unauthenticated_datagram(valid, key, rng)
             continue
         payload = valid[len(valid) - int.from_bytes(valid[6:8], "big") :]
-        payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
+        if rng.random() < 0.9:  # few corrupt payloads decode, so the later checks need intact ones
+            payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
         version = valid[4] if rng.random() < 0.98 else valid[4] + 1
         yield sign_payload(
             payload, config.cluster_id if rng.random() < 0.98 else FOREIGN_CLUSTER, key, version, valid[:4]
