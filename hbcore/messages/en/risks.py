@@ -35,8 +35,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
     "configuration. Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
-    "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE`. Give a script a status "
-    "action, then run `hbctl resource edit RESOURCE --has-status true`",
+    "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE --run COMMAND`. Give a "
+    "script a status action, then run `hbctl resource edit RESOURCE --has-status true`",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`. From "
     "Pacemaker 3.0.2 on, the name is fencing-enabled",
     "risk-fix-fencing-stopped": "find the cause with `hbctl status`",
