@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 import ssl
 from contextlib import suppress
 
@@ -116,7 +117,9 @@ def sanitize_reply(text: bytes | str) -> str:
 
 
 def describe_os_error(error: OSError) -> str:
-    """Describe a connection error. TLS errors are handled separately, because their `errno` is not a system one."""
+    """Describe a connection error. The `errno` of a TLS or resolver error is not a system one."""
     if isinstance(error, ssl.SSLError):
         return f"TLS, {error.reason or error}"
+    if isinstance(error, socket.gaierror):
+        return f"DNS, {error.strerror}"
     return os.strerror(error.errno) if error.errno else str(error)

@@ -254,12 +254,7 @@ class Rollout:
                 )
             if waited_s >= progress_due_s:
                 progress_due_s += PROGRESS_INTERVAL_S
-                args = {"group": group.display_name, "seconds": f"{waited_s:.0f}"}
-                report_progress(
-                    coded("group-starting-on", node=group.node, **args)
-                    if group.state == "starting"
-                    else coded("group-awaiting-start", reason=_format_reasons(group), **args)
-                )
+                report_progress(describe_start_progress(status, group, waited_s))
             time.sleep(POLL_INTERVAL_S)
         raise ControlError("group-not-started", group=name, state="unknown", reason="")
 
@@ -608,6 +603,19 @@ def find_start_failure(
     failures = (event for event in events if (event.code, event.subject) == ("start-failed", group))
     failures = (event for event in failures if (get_argument(event.coded, "resource") or "") not in dropped)
     return next((event for event in failures if event not in earlier), None)
+
+
+def describe_start_progress(status: ClusterStatus, group: GroupStatus, waited_s: float) -> str:
+    """Return a coded text that says what a group that has not started yet is waiting for."""
+    args = {"group": group.display_name, "seconds": f"{waited_s:.0f}"}
+    if group.state != "starting":
+        return coded("group-awaiting-start", reason=_format_reasons(group), **args)
+    # A start lasts until the resource's check passes, so a mistyped check looks like a slow service.
+    starting = {resource.name for resource in group.resources if resource.state == "starting"}
+    for check in status.list_group_checks(group):
+        if check.resource in starting and check.state == "failing":
+            return coded("group-awaiting-check", node=group.node, check=check.name, output=check.coded, **args)
+    return coded("group-starting-on", node=group.node, **args)
 
 
 def _format_reasons(group: GroupStatus) -> str:

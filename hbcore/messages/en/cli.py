@@ -236,6 +236,8 @@ MESSAGES: dict[str, str] = {
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {reason}",
     "group-awaiting-start": "Waiting for {group} to start ({seconds} s). {reason}",
     "group-starting-on": "{group} is starting on {node} ({seconds} s). That continues if you stop waiting.",
+    "group-awaiting-check": "{group} is starting on {node} ({seconds} s), and waits for check {check} to pass. That "
+    "continues if you stop waiting. The last result: {output}",
     "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or undo the "
     "change.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
