@@ -1,6 +1,7 @@
 """Remember when each group last served on this node with its present resources (docs/decisions/0064).
 
 The times are stored by a digest of the resources, so they follow a renamed group, and do not apply to an edited one.
+The digest includes the node's name, because a node may be rebuilt from a copy of another one's disk.
 Neither the engine nor health depends on them. A file that is missing or damaged leaves every group untested.
 """
 
@@ -16,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.state import EngineState
 from hbcore.host.process.async_writer import AsyncWriter
 from hbcore.host.storage import atomic_file
@@ -82,7 +84,7 @@ class LastServedMonitor:
             self._save(now_ns)
 
     def _end_run(self, run: _Run, group: Group | None, now_ns: int) -> None:
-        has_failed = group is not None and (_count_failures(group) > run.failures or _has_failing_check(group))
+        has_failed = group is not None and (_count_failures(group) > run.failures or _is_failing(group))
         if not has_failed or now_ns - run.began_ns >= PROBATION_NS:
             self._times[run.digest] = time.time()
         elif run.earlier_at is not None:
@@ -94,7 +96,7 @@ class LastServedMonitor:
         definition, digest = self._digests.get(group.name, (None, ""))
         if definition is not group.configured:
             identities = [resource.identity for resource in group.configured.resources]
-            digest = hashlib.sha256(ascii(identities).encode()).hexdigest()[:32]
+            digest = hashlib.sha256(ascii((self._state.node_name, identities)).encode()).hexdigest()[:32]
             self._digests[group.name] = (group.configured, digest)
         return digest
 
@@ -120,15 +122,17 @@ class LastServedMonitor:
 
 
 def _is_serving(group: Group) -> bool:
-    """True if all configured resources have started on this node, and no health check fails."""
+    """True if all configured resources have started on this node, and none is failing."""
     lifecycle = group.lifecycle
-    return lifecycle.is_serving and lifecycle.fully_running and group.is_applied and not _has_failing_check(group)
+    return lifecycle.is_serving and lifecycle.fully_running and group.is_applied and not _is_failing(group)
 
 
-def _has_failing_check(group: Group) -> bool:
+def _is_failing(group: Group) -> bool:
+    """True if a health check or a status fails. With `on_fail: ignore`, the group then still counts as started."""
     if group.checks.health is CheckHealth.FAILING:
         return True
-    return any(entry.check_passing is False for entry in group.lifecycle.resources)
+    resources = group.lifecycle.resources
+    return any(entry.check_passing is False or entry.finding is MonitorFinding.FAILED for entry in resources)
 
 
 def _count_failures(group: Group) -> int:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hbcore.daemon.monitors.last_served import PROBATION_NS, REFRESH_NS, LastServedMonitor
 from hbcore.host.process.async_writer import flush_all
 from hbcore.host.storage.node_state import LAST_SERVED_FILE
-from hbcore.model.config import Resource
+from hbcore.model.config import OnFail, Resource, ResourcePolicy
 from hbcore.model.events import OperationOutcome
 from hbcore.model.heartbeat import OwnershipState
 from tests.support.engine.single_node import SingleNode, owner_node
@@ -42,6 +42,22 @@ def test_time_survives_a_restart_and_a_rename_but_not_other_resources(tmp_path: 
     ):
         standby.engine.load_config(replace(standby.config, groups=(edited,)), standby.now)
         assert monitor.list_times() == expected
+
+
+def test_copy_of_another_nodes_disk_is_untested(tmp_path: Path) -> None:
+    assert watch(owner_node(), tmp_path).list_times()
+    assert not watch(SingleNode(index=1), tmp_path).list_times()
+
+
+def test_service_whose_crash_is_ignored_has_not_served(tmp_path: Path) -> None:
+    node = owner_node(extra_resources=(Resource("db", "script", "db", policy=ResourcePolicy(on_fail=OnFail.IGNORE)),))
+    monitor = watch(node, tmp_path)
+    assert monitor.list_times()
+    node.started.discard("db")
+    node.run(11_000, node.heartbeat(epoch=4), step_ms=100)
+    assert node.group.lifecycle.is_serving
+    monitor.observe(node.now)
+    assert not monitor.list_times()
 
 
 def test_failed_start_leaves_the_node_untested(tmp_path: Path) -> None:
