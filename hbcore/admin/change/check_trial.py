@@ -64,7 +64,7 @@ def add_trials(plan: ChangePlan, draft: Changeset) -> ChangePlan:
     rollout = draft.rollout or find_daemon(draft.store.config_dir)
     if rollout is None:  # the cluster runs nothing with these files
         return plan
-    owners = {group.name: group.node for group in rollout.groups.values() if group.node and group.state == "started"}
+    owners = {group.name: group.node for group in rollout.groups.values() if group.node and group.is_up}
     trials = list_trials(draft, owners, plan.adopted)
     possible = [trial for trial in trials if trial.nodes]
     steps = [make_message("check-trial", check=trial.check.name, nodes=", ".join(trial.nodes)) for trial in possible]
@@ -88,7 +88,7 @@ def list_trials(draft: Changeset, owners: Mapping[str, str], adopted: Mapping[Re
 
     Args:
         draft: The change.
-        owners: The node of each group that has started, by its present ID.
+        owners: The node of each group that is up, even in maintenance, by its present ID.
         adopted: See `ChangePlan.adopted`.
     """
     old_config = parse_draft(draft.before)

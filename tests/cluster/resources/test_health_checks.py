@@ -102,6 +102,9 @@ def test_commands_try_a_new_check_once_on_the_node_of_its_service() -> None:
 
         assert change("node2", "resource check httpd --http / --timeout 20s")["changed"]
         assert change("node2", "resource check httpd --tcp 81")["error"]["code"] == "check-trial-failed"
+        assert c.hbctl("node1", "maintenance", "on", "--yes").code == 0
+        assert change("node2", "resource check httpd --tcp 81")["error"]["code"] == "check-trial-failed"
+        assert c.hbctl("node1", "maintenance", "off", "--yes").code == 0
         assert change("node2", "resource check httpd --tcp 81 --fall 1000 --force")["changed"]
         undo_id = change("node2", "resource check httpd --remove")["undo_id"]
         assert change("node2", f"undo {undo_id}")["changed"], "undo restores the failing check"
