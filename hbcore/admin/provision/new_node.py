@@ -78,7 +78,8 @@ def plan_new_node(
         _check_replaceable(host, member, overwrite=overwrite)
         if status is not None:
             _require_no_deferred_failover(status, request.old if isinstance(request, ReplaceNode) else host.node)
-            _require_groups_located(status, host.node)
+    if status is not None and not host.survey.daemon_running:  # even if it has files, which may be from a backup
+        _require_groups_located(status, host.node)
     on_progress(make_message("setup-checking"))
     found = check_hosts([member, host], {member.node: files, host.node: host_files})
     findings = [f for f in found if f.node == host.node or f.fix == "fix-setup-firewall"]

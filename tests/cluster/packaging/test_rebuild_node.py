@@ -79,3 +79,19 @@ def test_lost_owner_is_not_rebuilt_while_its_group_may_be_running(admin: Worksta
     node2.run("systemctl start --no-block hbcored")  # it keeps failing until it has a configuration
     node1.run("hbctl node add node2 --yes && hbctl maintenance off --yes")
     until(admin.network.fetch_page, TIMEOUT_S)
+
+
+def test_owner_left_in_maintenance_is_not_replaced_by_a_restored_host(admin: Workstation) -> None:
+    node1, node2 = create_cluster(admin, 2)
+    node1.run("hbctl group move db node2 --yes && hbctl maintenance on --group db --yes")
+    node2.run("systemctl disable --now hbcored")
+    assert admin.network.fetch_page() == "node2"
+    node2.shut_down()
+    node2.boot()  # node1 cannot tell it from another machine with a backup of /etc/ha.d
+    refusal = admin.run_json("node", "add", "node2", "--host", "node1", "--yes", code=1)
+    assert refusal["error"]["code"] == "node-old-may-run"
+    node2.shut_down()
+    until(lambda: node1.execute("hbctl fence confirm node2 --yes").returncode == 0, TIMEOUT_S)
+    node2.boot()
+    node1.run("hbctl node add node2 --yes && hbctl maintenance off --yes")
+    until(admin.network.fetch_page, TIMEOUT_S)
