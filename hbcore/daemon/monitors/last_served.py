@@ -110,10 +110,13 @@ class LastServedMonitor:
 
     def _write(self, data: bytes) -> None:
         """Replace the file. `atomic_file.write_bytes` would take the lock for which a failover's state write waits."""
+        staged = self._path.with_name(f".{self._path.name}.new")
         try:
-            atomic_file.replace_unsynced(self._path, data)
-            with self._path.open("rb") as file:
+            with staged.open("wb") as file:
+                file.write(data)
+                file.flush()
                 os.fsync(file.fileno())
+            staged.replace(self._path)
             atomic_file.sync_directory(self._path.parent)
         except OSError:  # a full or failed disk has its own alarm
             self._has_write_failed = True

@@ -36,6 +36,8 @@ KNOWN_STATE_FILES = {
     ".incarnation.json.new",
     ".state.json.old",
     ".incarnation.json.old",
+    "last-served.json",
+    ".last-served.json.new",
     quota.HISTORY_DIR,
     RECORDINGS_DIR,
 }
