@@ -60,6 +60,8 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         for node in HOST:
             result = cluster.run(node, "sh", "-ec", DISABLE_BOOT_SERVICES)
             assert result.code == 0, result.err
+        # hbcored opens its TCP port only after the groups have had time to start.
+        until(lambda: all(cluster.run(node, "ss", "-Hltn", "sport = 694").out for node in HOST), 30)
         yield cluster
 
 
