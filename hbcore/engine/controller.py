@@ -38,6 +38,7 @@ from hbcore.engine.policy import (
     eligibility,
     fencing,
     health,
+    home,
     influence,
     interruption,
     maintenance,
@@ -89,9 +90,9 @@ def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
 
     # Observe the configuration, the local resources and the peers. Nothing is decided for a frozen or unprobed group.
     _follow_configuration(state, group, policy, now_ns)
+    home.update(state, group, now_ns)
     if maintenance.update(state, group, policy, now_ns):
         return
-    delayed_takeover.update_reservation(state, group, now_ns)
     _advance_probe(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
         return
@@ -168,13 +169,14 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
     using the resources of an exclusive group. Nothing starts on a node that is being fenced, or that
-    `all_fail: stop` bars. An ordered dependent needs the services of its primary.
+    `all_fail: stop` or the group's home bars. An ordered dependent needs the services of its primary.
     """
     return (
         group.is_owner
         and group.ownership.verified
         and not state.is_being_fenced(state.node_name)
         and not health.find_stop_reason(group)
+        and home.permits(state, group, state.node_name, now_ns)
         and dependents.may_start(state, group)
         and not find_exclusion_blocker(state, group, now_ns)
         and group.environment.problem != Blocker.HOST_NOT_INSPECTED
@@ -210,7 +212,7 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
-    if not group.lifecycle.is_managed and not delayed_takeover.may_begin_start(state, group, now_ns):
+    if not home.is_settled(state, group, now_ns):
         return
     if state.is_catching_up(now_ns) and not group.lifecycle.fully_running:
         return
@@ -434,7 +436,6 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         group.ownership.record_pass_on(now_ns)
         if state.constraint_index.has_rivals(group.name) and eligibility.is_eligible(state, group, now_ns):
             group.ownership.declined_start = True
-        delayed_takeover.end_reservation(state, group, reason, now_ns)
         _release(state, group, now_ns)
         group.log.add("handed-over", kind="move", to=node, why=reason)
 
@@ -517,8 +518,10 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif state.is_omitted(group.name):
         _stop_unowned(state, group, Blocker.OMITTED, now_ns)
-    elif group.takeover_delayed and group.exclusive:
-        _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
+    elif home.must_stop(state, group, now_ns):
+        _stop_unowned(state, group, Blocker.NOT_HOME, now_ns)
+    elif group.exclusive and delayed_takeover.is_waiting(state, group, now_ns):
+        _stop_unowned(state, group, Blocker.TAKEOVER_SCHEDULED, now_ns)
     elif group.lifecycle.failed:  # it prevents a claim, and expires only while the group is stopped
         _stop_unowned(state, group, Blocker.FAILED_HERE, now_ns)
     elif reason := health.find_stop_reason(group):
@@ -636,7 +639,6 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
         has_successor or reason in FINAL_LOSSES or state.membership.leaving
     )
     if group.is_owner and (release_due or not select_policy(state).OWNS_STOPPED_GROUPS):
-        delayed_takeover.end_reservation(state, group, reason, now_ns)
         _release(state, group, now_ns)
 
 
@@ -644,6 +646,7 @@ def _release(state: EngineState, group: Group, now_ns: int) -> None:
     assert group.lifecycle.stopped, "a group must be stopped before it is released"
     select_policy(state).release(state, group, now_ns)
     group.failback.record_release()
+    home.revoke_confirmation(state, group)
 
 
 # -- Hooks -------------------------------------------------------------------------------------------------------------
@@ -689,7 +692,7 @@ def on_stop_lifted(state: EngineState, group: Group, now_ns: int) -> None:
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
     """Stop the remaining resources of a group that pulse released while the daemon was unresponsive."""
     select_policy(state).forfeit(state, group, epoch, now_ns)
-    delayed_takeover.end_reservation(state, group, OwnershipLoss.LEASE_EXPIRED, now_ns)  # a pair reserves it
+    home.revoke_confirmation(state, group)
     if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE):
         group.log.add("abandoned", "error", "failure")
         group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
@@ -715,8 +718,6 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
     elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
         lifecycle.expired_ns = 0
         group.log.add("found-shut", "warning", "failure")
-    elif group.phase is GroupPhase.FOUND and state.is_assigned_to_peer(group) and group.definition.takeover_delay_ns:
-        _stop_unowned(state, group, OwnershipLoss.LEASE_EXPIRED, now_ns)  # as an owner, this node would reserve it
     elif group.phase in ACTIVE_PHASES:
         if not group.is_owner:
             group.ownership.confirm(group.ownership.epoch, "found")  # so that the stop ends in a normal release

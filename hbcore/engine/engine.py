@@ -24,12 +24,12 @@ from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import (
-    delayed_takeover,
     dependents,
     eligibility,
     fencing,
     forced_quorum,
     health,
+    home,
     ownership_transfer,
     replication,
 )
@@ -175,10 +175,12 @@ class Engine:
             former_macs=stored.own_macs,
             version=version,
             unverified_replicas=stored.unverified_replicas,
+            has_compared_homes=stored.has_compared_homes,
         )
         self.state.overrides.configure(config.groups, config.overrides)
         event_handlers.on_unreadable_heartbeat(self.state, snapshot.unreadable_ns, now_ns)
         self._restore_groups(stored, records, now_ns, resumed=resumed)
+        home.note_state_write(self.state)
         outages = {report.group for report in snapshot.report.groups if report.in_outage}
         for group in self.state.groups.values():
             group.in_outage |= group.wire_id in outages
@@ -203,7 +205,7 @@ class Engine:
         if config.uses_majority:
             self._restore_votes(snapshot.votes, now_ns, resumed=resumed)
         else:
-            self._restore_pair_ownership(snapshot, now_ns)
+            ownership_transfer.inherit_ownership(self.state, snapshot)
         self._deadline_ns = now_ns
         self._reset_caches()
 
@@ -222,18 +224,6 @@ class Engine:
             hooks = configured.get(name, definition).hooks
             group.restore(stored_group, records_by_group.get(name), hooks, resumed=resumed)
         reconcile.configure_groups(state, now_ns)
-
-    def _restore_pair_ownership(self, snapshot: PulseSnapshot, now_ns: int) -> None:
-        """Inherit the previous daemon's groups, and reserve the manual ones whose ownership was interrupted.
-
-        This runs at every daemon start, because the previous daemon may have crashed before storing a reservation.
-        """
-        ownership_transfer.inherit_ownership(self.state, snapshot)
-        for group in self.state.groups.values():
-            is_latest = group.ownership.epoch >= ownership_transfer.peer_epoch(self.state, group)
-            is_interrupted = not group.ownership.inheritable and not group.lifecycle.is_managed
-            if group.ownership.assigned and is_latest and is_interrupted:
-                delayed_takeover.reserve_as_last_owner(self.state, group, now_ns)
 
     def load_config(self, config: ClusterConfig, now_ns: int) -> None:
         """Switch to a configuration with the same nodes, links and timing. The following steps reconcile the groups.
@@ -476,12 +466,12 @@ class Engine:
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
             max(group.election.after_seq, group.maintenance_seq) for group in state.groups.values()
         ]
-        # Maintenance, reservations and votes for exclusive groups need the disk, so each report repeats a failed write.
+        # Maintenance, homes and votes for exclusive groups need the disk, so each report repeats a failed write.
         retry = (
             state.failed_seq == state.persist_seq > state.durable_seq
             and any(
                 (state.uses_majority and group.exclusive)
-                or max(group.maintenance_seq, group.election.reservation_seq) > state.durable_seq
+                or max(group.maintenance_seq, group.home_seq) > state.durable_seq
                 for group in state.groups.values()
             )
             and now_ns >= self._next_report_ns()
@@ -490,8 +480,7 @@ class Engine:
             self._stored = stored
             state.persist_seq += 1
             out.append(PersistState(state.persist_seq, stored))
-        if state.uses_majority:
-            delayed_takeover.note_state_write(state)
+        home.note_state_write(state)
         for ownership in ownerships:
             ownership.unblock_release(self._completed_persist_seq, now_ns)
 
@@ -602,7 +591,7 @@ class Engine:
         if eligibility.is_eligible(state, group, now_ns):
             return True
         is_waiting = group.exclusive and state.peer.state(now_ns) is PeerState.LOST
-        ignored = (*CONSTRAINT_BLOCKERS, Blocker.STARTED_ALONE)
+        ignored = (*CONSTRAINT_BLOCKERS, Blocker.STARTED_ALONE, Blocker.HOME_UNCONFIRMED)
         return is_waiting and not eligibility.find_local_blocker(state, group, now_ns, ignored)
 
     def _schedule_majority_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
@@ -703,7 +692,7 @@ class Engine:
         """During a shutdown, emit `Shutdown` once every group is stopped and released, or blocked by a failed stop.
 
         The shutdown is reported as clean only if no group is blocked. It also waits for the hooks, and briefly for the
-        peer to promote its DRBD replicas or to hear that a reservation has ended.
+        peer to promote its DRBD replicas.
         """
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
@@ -717,7 +706,6 @@ class Engine:
             or group.ownership.release_after_seq
             or group.is_owner
             or eligibility.is_peer_starting(state, group, now_ns)
-            or delayed_takeover.must_delay_shutdown(state, group, now_ns)
             for group in groups
         ):
             return

@@ -55,6 +55,7 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
         group.carrier_lost_ns
         or group.restart
         or group.is_reconciling
+        or group.home_seq > state.durable_seq
         or any(replica.request or replica.confirmed_until_ns for replica in group.replicas)
         or health.is_settling(state, group, now_ns)
         or not _is_idle(state, group, now_ns)
@@ -72,8 +73,8 @@ def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> boo
         return False
     if now_ns < max(membership.abstain_until_ns, election.hold_off_until_ns):
         return False
-    if max(election.after_seq, election.reservation_seq) > state.durable_seq:
-        return False  # the vote or reservation is not on disk yet, so it has not been announced
+    if election.after_seq > state.durable_seq:
+        return False  # the vote is not on disk yet, so it has not been announced
     if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers(state, now_ns)):
         return False
     if election.vote == state.node_name:

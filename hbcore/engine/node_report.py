@@ -12,11 +12,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, HOME_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
-from hbcore.engine.policy import delayed_takeover, eligibility, replication
+from hbcore.engine.policy import eligibility, home, replication
 from hbcore.engine.policy.maintenance import ADOPTED
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
@@ -37,7 +37,7 @@ READY_PHASES = (
     GroupPhase.RECOVERING,
     GroupPhase.FOUND,
 )
-READY_IGNORES = CONSTRAINT_BLOCKERS | LOCAL_CHECK_BLOCKERS  # peers evaluate these themselves
+READY_IGNORES = CONSTRAINT_BLOCKERS | HOME_BLOCKERS | LOCAL_CHECK_BLOCKERS  # peers evaluate these themselves
 
 
 class GroupSnapshot(Struct, frozen=True):
@@ -145,7 +145,7 @@ def urgent_fields(report: NodeReport) -> object:
             entry.unresolved,
             entry.stays_up,
             entry.faulty,
-            entry.reservation_unsaved,
+            entry.home_unsaved,
         )
         for entry in report.groups
     ]
@@ -181,7 +181,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         holders_silent=_are_holders_silent(state, group, now_ns),
         stays_up=group.stays_up,
         faulty=bool(group.fault_since_ns),
-        reservation_unsaved=delayed_takeover.is_reservation_unsaved(state, group),
+        home_unsaved=home.is_unsaved(state, group),
         in_outage=group.in_outage,
     )
 

@@ -196,6 +196,9 @@ class EngineState:
         unverified_replicas: The DRBD resources with `Replica.unverified`, even if no group has them at present.
         damped_on_peers: The groups whose owner, a peer, has suspended their failback. Heartbeats do not tell that, so
             it is set only in the copy of the state from which a preview is made.
+        unbound_groups: The groups that may leave their homes. This too is set only for a preview.
+        confirmed_homes: By group identity, the version of the home that the peers or an operator have confirmed.
+        has_compared_homes: This node has compared homes with a majority since it was installed. It is stored.
         placement_cache: Set only during one pass over the groups, in which related groups share one placement.
     """
 
@@ -222,6 +225,9 @@ class EngineState:
     alarm_flags: int = 0
     unverified_replicas: tuple[str, ...] = ()
     damped_on_peers: tuple[str, ...] = ()
+    unbound_groups: tuple[str, ...] = ()
+    confirmed_homes: dict[str, int] = field(default_factory=dict)
+    has_compared_homes: bool = False
     placement_cache: PlacementCache | None = None
 
     @property
@@ -802,8 +808,6 @@ class EngineState:
             and now_ns - self.peer.report_as_of_ns <= min(deadtime_ns, self.peer.deadtime_ns or deadtime_ns)
             and peer_report is not None
             and peer_report.ownership is OwnershipState.RELEASED
-            # Pulse's release for a failed daemon is a loss of the owner, to which a delayed failover applies.
-            and not (group.definition.takeover_delay_ns and self.peer.report.mode is NodeMode.UNMANAGED)
             and peer_report.epoch > group.ownership.epoch
         )
 
@@ -847,6 +851,7 @@ class EngineState:
             self.known_timers,
             self.unverified_replicas,
             self.config_sync.newest,
+            self.has_compared_homes,
         )
 
 

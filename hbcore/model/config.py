@@ -521,6 +521,11 @@ class GroupDef(Struct, frozen=True):
         return (*self.checks, *(resource.check for resource in self.resources if resource.check is not None))
 
     @property
+    def has_manual_failover(self) -> bool:
+        """True if the group changes nodes only on an operator's command."""
+        return self.takeover_delay_ns == MANUAL_TAKEOVER
+
+    @property
     def follows_leader(self) -> bool:
         """True if another service decides where the group runs; see `CheckDef.leader`."""
         return any(check.leader for check in self.checks)
@@ -859,13 +864,13 @@ class ClusterConfig(Struct, frozen=True):
 
     def has_auto_failback(self, group: GroupDef) -> bool:
         """True if the group moves back automatically once its preferred node can run it again."""
-        if group.follows_leader:
+        if group.follows_leader or group.has_manual_failover:
             return False
         return self.auto_failback if group.failback is None else group.failback
 
     def presumes_stop(self, group: GroupDef) -> bool:
         """True if the exclusive group is taken over on the assumption that its silent owner has stopped it."""
-        automatic = group.takeover_delay_ns != MANUAL_TAKEOVER
+        automatic = not group.has_manual_failover
         return group.exclusive and automatic and "timeout" in map(self.fence_method, group.prefer)
 
     def peers_of(self, node: str) -> tuple[str, ...]:

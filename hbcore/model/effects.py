@@ -140,6 +140,7 @@ class StoredState(Struct, frozen=True):
     known_timers: TakeoverTimers = NO_TIMERS  # this node's deadtime and grace period when its peer last heard it
     unverified_replicas: tuple[str, ...] = ()  # see Replica.unverified
     newest_version: ConfigVersion = ConfigVersion()  # see ConfigSync.newest
+    has_compared_homes: bool = False  # see EngineState
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

@@ -54,7 +54,7 @@ def _may_be_move(source: GroupDef, removed: Sequence[Resource], target: GroupDef
     if target.exclusive and not set(map(get_kind, removed)).isdisjoint(map(get_kind, added)):
         return True
     may_be_readdressed = source.resources[0] in removed and target.resources[0] in added
-    if may_be_readdressed and source.takeover_delay_ns:  # its owner has to keep it
+    if may_be_readdressed and source.has_manual_failover:  # its owner has to keep it
         return True
     return not list_resource_keys(removed).isdisjoint(list_resource_keys(added))
 

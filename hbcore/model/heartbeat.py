@@ -20,7 +20,7 @@ from hbcore.model.override import Override
 
 # The wire version. Builds with the same one can share a cluster, and reload into each other. It covers the datagrams,
 # the serial frames, the digests and the messages between processes (docs/decisions/0019).
-VERSION = 3
+VERSION = 4
 MAX_NODES = 32
 MAX_LINKS = 2 * MAX_NODES  # unicast needs one link for each node and network
 MAX_GROUPS = 64
@@ -174,7 +174,7 @@ class GroupReport(Struct, frozen=True):
         holders_silent: The sender has probed the lost nodes that may be running the group, and none has answered.
         stays_up: The state is STARTING only because an edit adds or removes resources, so the uptime continues.
         faulty: The group runs with another, and a fault other than a failed resource keeps it off the sender.
-        reservation_unsaved: The sender has a "reserved" override for the group that is not on its disk yet.
+        home_unsaved: The latest change of the group's home is not on the sender's disk yet.
         in_outage: The group has not served since an unplanned loss. Peers use this for health only.
     """
 
@@ -200,7 +200,7 @@ class GroupReport(Struct, frozen=True):
     holders_silent: bool = False
     stays_up: bool = False
     faulty: bool = False
-    reservation_unsaved: bool = False
+    home_unsaved: bool = False
     in_outage: bool = False
 
     @property

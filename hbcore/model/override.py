@@ -22,7 +22,7 @@ class Override(Struct, frozen=True):
         no-arp    node     the incarnation that an operator has confirmed off despite ARP replies
         fencing   node     the node that is fencing it; nothing starts on it meanwhile
         no-sbd    node     "on" while the node reports that sbd is not running on it
-        reserved  group    the only node that may start it (see `hbcore.engine.policy.delayed_takeover`)
+        home      group    the only node that may run it (see `hbcore.engine.policy.home`)
         frozen    group    "on:NODE" during maintenance and "end:NODE" while it ends; NODE is the owner, if any
         maint     node     "on" while the node is in maintenance
         identity  hash     the identity of a group (see `hbcore.model.group_identity`)

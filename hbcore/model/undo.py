@@ -33,6 +33,8 @@ class SettingKind(IntEnum):
     CLUSTER_MAINTENANCE = 6  # its subject is ""
     MANAGED = 7  # the `is-managed` of a resource
     BAN = 8  # of RESOURCE@NODE: that node
+    # hbcored only.
+    HOME = 9  # of a group with manual failover: its node
 
 
 class Setting(Struct, frozen=True, array_like=True, omit_defaults=True):

@@ -156,6 +156,8 @@ def _is_valid(change: StateChange, nodes: Sequence[str]) -> bool:
             return change.subject in nodes and value.lower() in _BOOLEANS
         case SettingKind.CLUSTER_MAINTENANCE:
             return not change.subject and value.lower() in _BOOLEANS
+        case SettingKind.HOME:
+            return False
     return value.lower() in _BOOLEANS
 
 

@@ -7,7 +7,7 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.operator.overrides import RESERVED_OVERRIDE
+from hbcore.engine.operator.overrides import HOME_OVERRIDE
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES
@@ -163,9 +163,6 @@ def test_failed_start_after_a_power_loss_is_retried_on_the_owner(topology: str, 
     sim.node(2).agents.clear()
     sim.run(12)
     assert sim.owners(DATABASE) == ["node2"]
-    sim.node(2).request_shutdown()
-    sim.run(3)
-    assert sim.owners(DATABASE) == ["node1"], "once it has served, it moves as usual"
 
 
 @pytest.mark.system
@@ -173,29 +170,35 @@ def test_failed_start_after_a_power_loss_is_retried_on_the_owner(topology: str, 
 @pytest.mark.parametrize("topology", ["pair", pytest.param("three", marks=pytest.mark.slow)])
 def test_owner_that_cannot_start_after_a_blackout_is_replaced_by_command(topology: str, agent: AgentBehavior) -> None:
     sim = reboot_with_agent(topology, agent)
-    assert sim.owners(DATABASE) == []
-    assert sim.node(1).run_command("group-start", "", DATABASE) == ""
+    sim.node(1).run_command("group-start", "", DATABASE)
+    sim.run(3)
+    assert sim.owners(DATABASE) == [], "that only retries on the home"
+    assert sim.node(1).run_command("group-move", "node1", DATABASE) == ""
     sim.run(3)
     assert sim.owners(DATABASE) == ["node1"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("topology", ["pair", "witness"])
-def test_standby_interrupts_a_crash_recovery(topology: str) -> None:
+def test_only_a_move_interrupts_a_crash_recovery(topology: str) -> None:
     sim = reboot_with_agent(topology, AgentBehavior(start_ns=50 * SECOND))
-    assert sim.node(1).run_command("standby", "node2") == ""
+    assert sim.node(1).run_command("standby", "node2") == "needs-explicit-move"
+    assert sim.node(1).run_command("group-move", "node1", DATABASE) == ""
     sim.run(7)
     assert sim.owners(DATABASE) == ["node1"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("topology", ["pair", "witness"])
-def test_planned_move_returns_if_the_start_fails(topology: str) -> None:
+def test_planned_move_returns_only_on_command_if_the_start_fails(topology: str) -> None:
     sim = start_on_node2(topology, DATABASE, MANUAL_TAKEOVER)
     sim.node(1).agents[DATABASE, "mysqld"] = FAILS_TO_START
     assert sim.node(2).run_command("group-move", "node1", DATABASE) == ""
     sim.run(5)
     assert sim.checker.counts["start-failed"]
+    assert sim.owners(DATABASE) == []
+    assert sim.node(2).run_command("group-move", "", DATABASE) == ""
+    sim.run(3)
     assert sim.owners(DATABASE) == ["node2"]
 
 
@@ -211,11 +214,11 @@ def test_pair_returns_the_group_to_an_owner_that_was_cut_off(group: str) -> None
 
 
 @pytest.mark.parametrize("wait_s", [0, pytest.param(1, marks=pytest.mark.system)])
-def test_node_that_missed_the_reservation_does_not_outrun_its_replication(wait_s: int) -> None:
+def test_node_that_missed_the_new_home_does_not_outrun_its_replication(wait_s: int) -> None:
     sim = MajoritySim(with_takeover_delay(build_cluster(3, witnesses=1)))
     add_overrides(sim)
     sim.run(wait_s)
-    sim.node(1).power_off()  # its disk says that the group is reserved for itself
+    sim.node(1).power_off()  # its disk says that it is the home
     sim.run(1)
     assert sim.node(2).run_command("group-start", "", WEB) == ""
     while not sim.owners():
@@ -228,20 +231,15 @@ def test_node_that_missed_the_reservation_does_not_outrun_its_replication(wait_s
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("is_shutdown", [False, True])
-def test_planned_move_needs_no_command_while_replication_is_slow(is_shutdown: bool) -> None:
+def test_planned_move_completes_while_replication_is_slow() -> None:
     sim = start_on_node2("three", DATABASE, MANUAL_TAKEOVER)
     add_overrides(sim)
-    if is_shutdown:
-        sim.node(2).request_shutdown()
-    else:
-        assert sim.node(2).run_command("group-move", "node1", DATABASE) == ""
+    assert sim.node(2).run_command("group-move", "node1", DATABASE) == ""
     sim.run(7)
     assert sim.owners(DATABASE) == ["node1"]
-    assert not sim.checker.counts["takeover-delayed"]
 
 
-def test_start_waits_until_a_majority_has_the_owner_on_disk() -> None:
+def test_start_waits_until_a_majority_has_the_home_on_disk() -> None:
     sim = start_on_node2("witness", WEB, MANUAL_TAKEOVER)
     sim.node(2).disk_full = sim.node(3).disk_full = True
     assert sim.node(2).run_command("standby", "node2") == ""
@@ -282,9 +280,6 @@ def test_group_returns_to_an_owner_that_lost_power_in_maintenance(topology: str,
     assert sim.node(1).run_command("maintenance-off", "", DATABASE) == ""
     sim.run(4)
     assert sim.owners(DATABASE) == ["node2"]
-    sim.node(2).request_shutdown()
-    sim.run(3)
-    assert sim.owners(DATABASE) == ["node1"], "once it has served, it moves as usual"
 
 
 @pytest.mark.slow
@@ -326,24 +321,8 @@ def test_random_faults_and_a_blackout_cause_no_takeover(seed: int) -> None:
     assert run_majority_plan(random_cluster.draw_plan(seed, manual=True)).violations == []
 
 
-@pytest.mark.system
-@pytest.mark.parametrize("can_start", [True, False])
-def test_delay_applies_to_a_group_that_runs_nowhere_after_its_maintenance(can_start: bool) -> None:
-    sim = start_on_node2("pair", DATABASE, 4 * SECOND)
-    assert sim.node(1).run_command("maintenance-on", "", DATABASE) == ""
-    sim.run(1)
-    sim.node(2).power_off()
-    sim.node(2).agents[DATABASE, "mysqld"] = AgentBehavior(is_missing=not can_start)
-    boot(sim, 2)
-    sim.run(5)
-    assert sim.node(1).run_command("maintenance-off", "", DATABASE) == ""
-    sim.run(6)
-    assert sim.owners(DATABASE) == ["node2" if can_start else "node1"]
-
-
-@pytest.mark.parametrize("delay_ns", [MANUAL_TAKEOVER, pytest.param(20 * SECOND, marks=pytest.mark.system)])
-def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage(delay_ns: int) -> None:
-    sim = start_on_node2("pair", WEB, delay_ns)
+def test_group_of_a_pair_returns_to_its_home_if_the_peer_has_missed_the_outage() -> None:
+    sim = start_on_node2("pair", WEB, MANUAL_TAKEOVER)
     sim.node(1).hang_daemon()
     sim.world.network.switches_down.add("eth0")
     sim.run(3)
@@ -354,18 +333,6 @@ def test_group_of_a_pair_returns_to_its_owner_if_the_peer_has_missed_the_outage(
     sim.node(1).boot()
     sim.run(5)
     assert sim.owners(WEB) == ["node2"]
-
-
-@pytest.mark.system
-def test_delay_expires_if_the_owner_is_heard_but_cannot_receive_an_override() -> None:
-    sim = start_on_node2("three", WEB, 4 * SECOND)
-    network = sim.world.network
-    network.interface_faults |= {(sim.node(2).index, device): "no-rx" for device in network.link_interfaces}
-    assert sim.node(1).run_command("standby", "node3") == ""
-    sim.run(4)
-    assert sim.owners() == []
-    sim.run(10)
-    assert sim.owners() == ["node1"]
 
 
 @pytest.mark.system
@@ -402,7 +369,7 @@ def test_service_that_is_enabled_at_boot_does_not_move_the_group(group: str) -> 
 
 
 @pytest.mark.system
-def test_standby_that_boots_with_a_stray_copy_and_without_a_network_reserves_nothing() -> None:
+def test_standby_that_boots_with_a_stray_copy_and_without_a_network_does_not_become_the_home() -> None:
     sim = start_on_node2("pair", DATABASE, MANUAL_TAKEOVER)
     services = set(sim.node(2).kernel.services)
     black_out(sim)
@@ -412,7 +379,7 @@ def test_standby_that_boots_with_a_stray_copy_and_without_a_network_reserves_not
     sim.run(10)
     assert not sim.node(1).kernel.services
     stored = sim.node(1).kernel.stored.overrides
-    assert "node1" not in [item.value for item in stored if item.kind == RESERVED_OVERRIDE]
+    assert "node1" not in [item.value for item in stored if item.kind == HOME_OVERRIDE]
     sim.world.network.interface_faults.clear()
     sim.node(2).boot()
     sim.run(10)

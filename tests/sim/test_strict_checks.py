@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
-from hbcore.engine.policy import delayed_takeover, eligibility, fencing, maintenance
+from hbcore.engine.policy import eligibility, fencing, home, maintenance
 from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.state import EngineState
@@ -312,7 +312,7 @@ def test_returning_node_must_catch_up_on_a_stop() -> None:
 def test_failed_start_after_a_blackout(monkeypatch: pytest.MonkeyPatch, is_broken: bool, expected: set[str]) -> None:
     world = start(with_takeover_delay(PAIR))
     if is_broken:
-        monkeypatch.setattr(delayed_takeover, "awaits_recovery", lambda *_: False)
+        monkeypatch.setattr(home, "is_bound", lambda *_: False)
     world.machines[0].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
     for machine in world.machines:
         machine.power_off()

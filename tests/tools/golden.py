@@ -70,7 +70,7 @@ OVERRIDES = (
     Override("pin", "web", "node2", 3),
     Override("clear", "web", "cleared", 4),
     Override("off", "node3", "77", 5),
-    Override("reserved", "web", "node1", 6),
+    Override("home", "web", "node1", 6),
 )
 GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
@@ -81,7 +81,7 @@ GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
     GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED, in_outage=True),
     GroupReport(6, OwnershipState.HOLDS, 16, 26, True, GroupRunState.BLOCKED),
-    GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN, faulty=True, reservation_unsaved=True),
+    GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN, faulty=True, home_unsaved=True),
 )
 INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\0\0\0\2", "2001:db8::1"))
 HEARTBEAT = Heartbeat(

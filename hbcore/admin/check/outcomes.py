@@ -25,7 +25,7 @@ OUTCOMES: dict[str, tuple[Severity, str]] = {
     "plan-awaits-leader": (Severity.NOTE, "power-loss-leader"),
     "no-node-left": (Severity.NOTE, "power-loss-no-node"),
     "takeover-after-delay": (Severity.NOTE, "power-loss-delayed"),
-    Blocker.TAKEOVER_DELAYED: (Severity.NOTE, "power-loss-manual"),
+    Blocker.HOME_ABSENT: (Severity.NOTE, "power-loss-manual"),
     Blocker.AFTER: (Severity.NOTE, "power-loss-dependent"),
     Blocker.TOGETHER: (Severity.NOTE, "power-loss-dependent"),
     "waits-for-fencing": (Severity.WARNING, "power-loss-confirm"),

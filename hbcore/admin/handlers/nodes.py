@@ -126,6 +126,11 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
     plan = ChangePlan(preview, apply)
     if not removed:
         return plan
+    for group in cluster.status.groups if cluster else ():
+        if group.home == removed:
+            text = coded("node-loses-home", node=removed, group=group.display_name)
+            warning = ConfigFinding(severity="warning", code="node-loses-home", text=text, location="ha.cf")
+            plan = plan.add_findings([warning])
     return plan.add_findings(list(unfenced_disks.find_errors(parse_draft(change.current), parse_draft(change.after))))
 
 

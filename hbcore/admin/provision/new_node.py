@@ -24,7 +24,6 @@ from hbcore.admin.provision.hosts import (
 )
 from hbcore.admin.provision.plan import ProvisionOutcome, ProvisionPlan, ProvisionStep
 from hbcore.admin.provision.preflight import MISSING_INTERFACE_CODES, check_hosts
-from hbcore.api.analysis.incidents import DEFERRED_TAKEOVERS
 from hbcore.api.analysis.standbys import can_test_failover
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.nodes import AddNode, DraftNodeChange, ReplaceNode
@@ -76,8 +75,6 @@ def plan_new_node(
     host_files = host.files if is_configured else plan.complete_files(host, adapt_files(files, member, host))
     if not is_configured:
         _check_replaceable(host, member, overwrite=overwrite)
-        if status is not None:
-            _require_no_deferred_failover(status, request.old if isinstance(request, ReplaceNode) else host.node)
     if status is not None and not host.survey.daemon_running:  # even if it has files, which may be from a backup
         _require_groups_located(status, host.node)
     on_progress(make_message("setup-checking"))
@@ -90,6 +87,8 @@ def plan_new_node(
         services = plan.plan_services([host], host_files, status)
         findings += plan.list_service_findings(services)
         summary += services.summary
+        if status is not None and not is_configured:
+            summary += _warn_of_lost_homes(status, request.old if isinstance(request, ReplaceNode) else host.node)
         if isinstance(request, ReplaceNode) and change.changed:
             summary.append(make_message("node-removed-has-keys", node=request.old))
         steps += plan.plan_credential(host, files) if is_configured else plan.plan_files(host, host_files)
@@ -132,16 +131,11 @@ def _check_replaceable(host: Host, member: Host, *, overwrite: bool) -> None:
         raise ControlError("setup-other-cluster", node=host.node, nodes=", ".join(config.nodes) or "-", groups=groups)
 
 
-def _require_no_deferred_failover(status: ClusterStatus, old_node: str) -> None:
-    """Refuse to put a new host in the place of a server while a group may be waiting for that server.
-
-    The group would start on the new host, which may lack its data. `old_node` may be an unqualified name.
-    """
+def _warn_of_lost_homes(status: ClusterStatus, old_node: str) -> Iterator[Message]:
+    """Yield a message for each group whose home the new host replaces. `old_node` may be an unqualified name."""
     for group in status.groups:
-        is_candidate = any(old_node.lower() in (node, node.partition(".")[0]) for node in group.prefer)
-        is_deferred = any(reason.code in DEFERRED_TAKEOVERS for reason in group.reasons)
-        if is_candidate and is_deferred and group.target_state == "started":
-            raise ControlError("node-failover-deferred", group=group.display_name)
+        if group.home and old_node.lower() in (group.home, group.home.partition(".")[0]):
+            yield make_message("node-loses-home", node=group.home, group=group.display_name)
 
 
 def _require_groups_located(status: ClusterStatus, node: str) -> None:

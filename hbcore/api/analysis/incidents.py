@@ -60,7 +60,7 @@ FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "pcmk-failed
 _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
-DEFERRED_TAKEOVERS = ("why-takeover-delayed", "why-takeover-scheduled")
+_DEFERRED_TAKEOVERS = ("why-home-absent", "why-home-unconfirmed", "why-takeover-scheduled")
 # The remedies of these alarms override a protection, on the condition that the lost nodes are off.
 _OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
@@ -1020,7 +1020,7 @@ class _Narrator:
 
     def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:
         """Return the advice for nodes that may be off, if no group waits for a proof of that. `node` lists them."""
-        if deferred := [item.group for item in self._findings if item.code in DEFERRED_TAKEOVERS and item.group]:
+        if deferred := [item.group for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group]:
             group = self._cluster.groups[deferred[0]]
             action = Action(verb="group-start", group=group.name)
             return self._advise("start-group", action=action, node=node, group=group.display_name)

@@ -69,7 +69,7 @@ START_KINDS = ("takeover", "resource-starting", "resource-started", "running")
 
 _SECONDS = re.compile(r"\d{1,8}(\.\d+)?", re.ASCII)
 _WITNESS_EVENT_PREFIXES = ("peer-", "asked-")  # it hears heartbeats and takes commands, but runs and fences nothing
-_REQUESTED_MOVES = ("pinned", "standby-here", "leaving", "failback", "omitted")
+_REQUESTED_MOVES = ("pinned", "not-home", "standby-here", "leaving", "failback", "omitted")
 _CONSTRAINT_MOVES = ("follows-group", "waits-for-group", "keeps-apart", "dependent-cannot-run", "primary-stops")
 # After a stop for any other reason, such as a failed health check, clients may have been affected before it began.
 _EXACT_STOP_REASONS = ("", "stopped-by-operator", "no-quorum", *_REQUESTED_MOVES, *_CONSTRAINT_MOVES)

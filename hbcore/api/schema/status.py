@@ -441,6 +441,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         instances: The number of instances that a clone or bundle should have; otherwise 0.
         promoted_max: How many of them may be promoted; 0 if it is not promotable.
         takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
+        home: With `failover: manual`, the only node that may run the group. Null if it has none, or needs none.
         failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
         withheld_nodes: If the group should run and no node is able to start it, the nodes that only an operator's
             standby or ban keeps from trying.
@@ -474,6 +475,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     instances: int = 0
     promoted_max: int = 0
     takeover: Literal["auto", "manual"] = "auto"
+    home: str | None = None
     failover_blocker: Message | None = None
     has_checks: bool = False
     health: dict[str, CheckState] = {}

@@ -38,7 +38,7 @@ from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import dependents, health
+from hbcore.engine.policy import dependents, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
@@ -332,8 +332,8 @@ def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
         code = "start-failed-here"
     elif f"why-{group.environment.problem}" in ALARMS:  # even while a peer runs it: this node could not take it over
         code = group.environment.problem
-    elif group.is_owner:
-        return
+    elif group.is_owner:  # a node of a pair also owns a group that it may not start
+        code = home.find_blocker(state, group, state.node_name, now_ns) if state.is_enabled(group.name) else ""
     else:
         code = explain_not_running(state, group, now_ns)
     progress = inputs.config.progress

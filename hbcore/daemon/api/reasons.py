@@ -10,13 +10,13 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import GroupState
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import controller, reconcile
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import delayed_takeover, dependents, eligibility, influence, maintenance
+from hbcore.engine.policy import delayed_takeover, dependents, eligibility, home, influence, maintenance
 from hbcore.engine.policy.placement import FAILBACK_TARGET_CODES, choose_placement, find_failback_target
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
@@ -128,7 +128,8 @@ def group_message_args(
         "preferred_node": state.failback_node(group),
         **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
         "dependents": _format_groups(state, (other.name for other in influence.list_dependents(state, group))),
-        "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
+        "failover_time": format_time(state.unix_s(delayed_takeover.find_wait_end_ns(state, group, now_ns))),
+        "home": home.find_home(state, group, now_ns) or "-",
         "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
         "checks": abbreviate_names([check.definition.name for check in group.checks.failing]) or "-",
         "ping_target": group.environment.ping_target or "-",
@@ -242,7 +243,7 @@ def _list_standby_codes(state: EngineState, group: Group, location: str, now_ns:
         if not code and state.pinned_node(group.name) == location:
             code = "pinned"
         code = code or eligibility.find_local_blocker(state, group, now_ns)
-        if code == Blocker.WITNESS:
+        if code in (Blocker.WITNESS, Blocker.NOT_HOME):
             code = ""  # nobody expects the group here
     return [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
 
@@ -266,8 +267,11 @@ def explain_leader_checks(group: Group) -> list[Message]:
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     code = controller.select_policy(state).explain_not_running(state, group, now_ns)
     # No node is fenced for a group whose takeover has to wait.
-    if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS, "fencing", "grace-period"):
-        return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
+    if code in ("", Blocker.WITNESS, "fencing", "grace-period", "waits-for-fencing") and state.is_enabled(group.name):
+        if delayed_takeover.is_waiting(state, group, now_ns):
+            return Blocker.TAKEOVER_SCHEDULED
+        if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
+            return blocker
     if code in ("fencing", "grace-period"):
         code = _find_fencing_obstacle(state, group, now_ns) or code
     is_unproven = code in ("vip-answers", "host-answers", "waits-for-fencing")

@@ -58,7 +58,13 @@ from hbcore.daemon.config_progress import list_reconciling
 from hbcore.daemon.monitors.link_state import find_unrelated_links
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FOLLOWER_BLOCKERS, STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import (
+    CONSTRAINT_BLOCKERS,
+    FOLLOWER_BLOCKERS,
+    HOME_BLOCKERS,
+    STANDBY_BLOCKERS,
+    Blocker,
+)
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -67,13 +73,13 @@ from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.policy import eligibility, health, interruption, replication
+from hbcore.engine.policy import eligibility, health, home, interruption, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState, definition_differs
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, AcceptedRisk, Resource
+from hbcore.model.config import MS, SECOND, AcceptedRisk, Resource
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, NodeMode
 
 CONNECTIVITY_LABELS = {
@@ -349,6 +355,7 @@ def _build_group(
         target_state="started" if state.is_wanted(group.name) else "stopped",
         failback="auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         takeover="manual" if _needs_operator(state, group, holder) else "auto",
+        home=(home.find_home(state, group, now_ns) or None) if definition.has_manual_failover else None,
         failover_blocker=_find_failover_blocker(state, inputs, group, holder, now_ns)
         if run_state == "started"
         else None,
@@ -446,7 +453,7 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     owner = owner or state.preferred_node(group)
     unprotected = bool(group.replicas) and replication.is_unprotected(state, group)
     return (
-        group.definition.takeover_delay_ns == MANUAL_TAKEOVER
+        group.definition.has_manual_failover
         or (group.exclusive and config.fence_method(owner) == "manual")
         or bool(replication.forecast_takeover_blocker(config, group.definition, owner, unprotected=unprotected))
     )
@@ -462,7 +469,7 @@ def _find_failover_blocker(
     """
     name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
-    ignored = CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS
+    ignored = CONSTRAINT_BLOCKERS | FOLLOWER_BLOCKERS | HOME_BLOCKERS
     if inputs.config.progress.current is not None:  # every change leaves the standbys outdated for a moment
         ignored |= {Blocker.CONFIG_DIFFERS}
     if all(eligibility.find_blocker(state, node, group, now_ns, ignored) for node in standbys):

@@ -37,8 +37,12 @@ class Blocker(StrEnum):
     REPLICA_UNVERIFIED = "replica-unverified"  # Consistent: it has not met its peer since it was attached
     REPLICA_UNCONFIRMED = "replica-unconfirmed"  # disconnected, and DRBD's configuration cannot rule out stale data
     REPLICA_PEER_UNFENCED = "replica-peer-unfenced"  # the peer can be neither outdated nor fenced
-    # The owner is lost, but the takeover is not allowed yet (hbcore.engine.policy.delayed_takeover).
-    TAKEOVER_DELAYED = "takeover-delayed"
+    TAKEOVER_SCHEDULED = "takeover-scheduled"  # the lost owner is awaited (hbcore.engine.policy.delayed_takeover)
+    # Manual failover (hbcore.engine.policy.home).
+    NOT_HOME = "not-home"  # another node is the group's home
+    HOME_ABSENT = "home-absent"  # the same, and that node is unreachable
+    NO_HOME = "no-home"
+    HOME_UNCONFIRMED = "home-unconfirmed"  # this node of a pair is the home, unless it has missed a command
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
     TOGETHER = "follows-group"
     APART = "keeps-apart"
@@ -98,6 +102,10 @@ START_ONLY_BLOCKERS = frozenset(
 )
 # These can be resolved by moving other groups.
 CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
+# The group stays down until an operator approves a failover, or names a node.
+APPROVAL_BLOCKERS = frozenset({Blocker.HOME_ABSENT, Blocker.NO_HOME, Blocker.HOME_UNCONFIRMED})
+# A command that makes the node the group's home lifts these.
+HOME_BLOCKERS = APPROVAL_BLOCKERS | {Blocker.NOT_HOME}
 # Peers derive these from `GroupReport.health`, so they do not affect `GroupReport.ready`.
 LOCAL_CHECK_BLOCKERS = frozenset(
     {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY, Blocker.NOT_LEADER}

@@ -24,6 +24,7 @@ from hbcore.model.effects import GroupRecord, StoredGroup
 from hbcore.model.events import RUNNING_OUTCOMES, CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
 from hbcore.model.group_change import has_same_resources, hash_services, must_replace_addresses
 from hbcore.model.heartbeat import GroupRunState, OwnershipState, compute_group_id
+from hbcore.model.override import Override
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
 
@@ -73,8 +74,6 @@ class Group:
     decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
     # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).
     settled: bool = False
-    # The owner is lost, but this node may not take over yet (hbcore.engine.policy.delayed_takeover).
-    takeover_delayed: bool = False
     in_outage: bool = False  # it has not served since an unplanned loss (hbcore.engine.policy.interruption)
     last_active_ns: int = 0  # when it was last seen active on any node, or waiting for a group that was moving
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
@@ -88,6 +87,8 @@ class Group:
     is_located: bool = False
     maintenance_version: int = 0  # while frozen, the version of the maintenance override that has been applied
     maintenance_seq: int = 0  # the state write that records the latest change of `frozen`
+    written_home: Override | None = None  # the home in the latest state write (hbcore.engine.policy.home)
+    home_seq: int = 0  # the first state write that contained it
     written_record: GroupRecord | None = None  # the last `WriteRecord`, unless that erased the record
     sharing_groups: tuple[str, ...] = ()  # the other groups that are configured with one of its services
     primaries: tuple[str, ...] = ()  # the groups before which it stops (hbcore.engine.policy.dependents)

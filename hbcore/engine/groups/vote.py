@@ -11,8 +11,6 @@ from collections.abc import Container
 
 from msgspec import Struct
 
-from hbcore.model.override import Override
-
 NOBODY = ""
 
 
@@ -27,8 +25,6 @@ class ElectionState(Struct):
     incarnation: int = 0  # the latest incarnation of the node voted for that was heard as a candidate
     unlisted_node: str = ""  # a removed node that had the stored vote, and so may still run this exclusive group
     after_seq: int = 0  # exclusive groups: the state write that must be on disk before the vote is advertised
-    written_reservation: Override | None = None  # the group's reservation in the latest state write
-    reservation_seq: int = 0  # the first state write that contained it
 
     def vote_for(self, node: str, now_ns: int, after_seq: int = 0) -> None:
         """Cast the vote for `node`. Heartbeats advertise it once state write `after_seq` is on disk."""

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.group import Group, strip_check_locations
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES
@@ -22,7 +23,7 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import admission, eligibility, moves
+from hbcore.engine.policy import admission, eligibility, home, moves
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import Assumptions, list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
@@ -39,6 +40,7 @@ from hbcore.model.undo import StateChange
 REFUSAL_CODES = (
     "group-in-maintenance",
     "change-cannot-start",
+    "change-needs-home",
     "undo-changed",
     "cannot-move",
     "too-many-overrides",
@@ -114,6 +116,12 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
     for name in sorted(moves.list_interrupted(state, proposed.groups)):
         if current.get(name) and name in successors:
             _require_prerequisites(future.groups[successors[name]].definition, targets)
+            if _becomes_manual(state.groups[name], future.groups[successors[name]]):
+                raise CommandRefusedError("change-needs-home", group=name)
+    for name, successor in successors.items():
+        group = future.groups[successor]
+        if name in current and _becomes_manual(state.groups[name], group) and not home.find_home(future, group, now_ns):
+            steps.append(PlanStep("blocked", successor, code=Blocker.NO_HOME))
     for name, target in targets.items():
         group, source = future.groups[name], current.get(name, "")
         was_enabled = name in current and (source or state.is_enabled(name))
@@ -142,6 +150,10 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
             restarts = planner.forecast_dependent_restarts(state, state.groups[name], now_ns)
             steps += [step for step in restarts if step.subject in unplanned and _stays_ordered(future, step, name)]
     return steps
+
+
+def _becomes_manual(old: Group, new: Group) -> bool:
+    return new.definition.has_manual_failover and not old.definition.has_manual_failover
 
 
 def _require_prerequisites(group: GroupDef, targets: Mapping[str, str]) -> None:

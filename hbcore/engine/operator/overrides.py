@@ -23,9 +23,9 @@ CATCH_UP_HEARTBEATS = 2 * MAX_STORED_OVERRIDES // MAX_OVERRIDES
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2
 FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
-RESERVED_OVERRIDE = "reserved"  # see hbcore.engine.policy.delayed_takeover
+HOME_OVERRIDE = "home"  # see hbcore.engine.policy.home
 # These belong to a group's identity. A maintenance, cleanup or restart concerns the resources that run under its name.
-GROUP_KINDS = frozenset({"run", "pin", "moved", RESERVED_OVERRIDE})
+GROUP_KINDS = frozenset({"run", "pin", "moved", HOME_OVERRIDE})
 _MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
 _VERSIONS_PER_SECOND = 1000
 
@@ -158,13 +158,13 @@ class OverrideSet:
         """Return the version for a new value, which normally outranks every override that this node has seen.
 
         A node that returns must not end a maintenance that began in its absence. The beginning is therefore numbered by
-        the Unix time, and the end gets the lowest version that replaces it. Nor must it replace a later reservation
+        the Unix time, and the end gets the lowest version that replaces it. Nor must it replace a later home
         with one that it had no time to replicate, so those are numbered by the Unix time at least.
         """
         current = self.get(kind, subject)
         if kind not in (FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE):
             reserved = current.version + RESERVED_VERSIONS if current is not None and current.value else 0
-            return max(self.max_version, reserved, now_s if kind == RESERVED_OVERRIDE else 0) + 1
+            return max(self.max_version, reserved, now_s if kind == HOME_OVERRIDE else 0) + 1
         return max(current.version + 1 if current is not None else 1, now_s if value.startswith("on") else 0)
 
     def amend(self, kind: str, subject: str, value: str, *, by: str = "") -> None:

@@ -7,7 +7,7 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import dropwhile, takewhile
 
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import (
+    APPROVAL_BLOCKERS,
     CONSTRAINT_BLOCKERS,
     FAILURE_BLOCKERS,
     NOT_STOPPED_BLOCKERS,
@@ -30,13 +31,23 @@ from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import (
     FROZEN_OVERRIDE,
+    HOME_OVERRIDE,
     NODE_MAINTENANCE_OVERRIDE,
     OverrideSet,
 )
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
-from hbcore.engine.policy import constraints, dependents, eligibility, forced_quorum, health, influence, replication
-from hbcore.engine.policy.delayed_takeover import find_awaited_owner
+from hbcore.engine.policy import (
+    constraints,
+    delayed_takeover,
+    dependents,
+    eligibility,
+    forced_quorum,
+    health,
+    home,
+    influence,
+    replication,
+)
 from hbcore.engine.policy.placement import FAILBACK_DAMPED, FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.target_placement import (
     Assumptions,
@@ -65,7 +76,7 @@ from hbcore.model.commands import (
 )
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import CheckHealth
+from hbcore.model.heartbeat import CheckHealth, GroupRunState
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
 STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
@@ -91,12 +102,6 @@ SELF_CONTAINED_VERBS = (
     CommandVerb.FORCE_QUORUM,
     CommandVerb.RESTART,
     *MAINTENANCE_VERBS,
-)
-# Starting a group during a delayed takeover lifts these blockers.
-MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
-    Blocker.TAKEOVER_DELAYED,
-    Blocker.STOPPED,
-    Blocker.PEER_NOT_READY,
 )
 
 
@@ -136,6 +141,9 @@ def execute_plan(
     plan, command = event.plan, event.plan.command
     actor, stored = event.actor, state.to_stored()
     apply_overrides(state.overrides, plan, state.unix_s(now_ns), actor.name or str(actor.uid), actor.reason)
+    for kind, subject, _, _ in plan.overrides:
+        if kind == HOME_OVERRIDE and subject in state.groups:
+            home.confirm(state, state.groups[subject])
     if command.verb in (CommandVerb.FENCE, CommandVerb.DRBD_PROMOTE):
         state.membership.may_start_alone = True
     if command.device:
@@ -215,7 +223,7 @@ def forecast_placement(state: EngineState, overrides: OverrideSet, now_ns: int) 
 
     assumed = Assumptions(
         online=frozenset(node for node in state.config.nodes if state.is_standby(node) and not future.is_standby(node)),
-        started=frozenset(name for name in enabled if not state.is_enabled(name) or has_changed("reserved", name)),
+        started=frozenset(name for name in enabled if not state.is_enabled(name)),
         cleared=frozenset(name for name in enabled if has_changed("clear", name)),
     )
     return place_groups(future, now_ns, assumed)
@@ -436,6 +444,31 @@ def _choose_alternative(state: EngineState, group: Group, source: str, now_ns: i
     return next(eligible, others[0])
 
 
+def _list_serving(state: EngineState, groups: Iterable[Group], now_ns: int) -> list[str]:
+    """Return the groups that serve. One that is recovering may have writes that no other node has received."""
+    return [group.name for group in groups if GroupRunState.STARTED in state.live_run_states(group, now_ns).values()]
+
+
+def _add_homes(state: EngineState, plan: CommandPlan, destinations: Mapping[str, str]) -> CommandPlan:
+    """Extend the plan with a new home for each of `state.unbound_groups` that has manual failover and changes nodes.
+
+    `destinations` has the node of each group that the plan starts or moves. The groups that run with it follow.
+    """
+    homes = {}
+    for name, node in destinations.items():
+        primary = state.groups[name]
+        for group in (primary, *influence.list_dependents(state, primary)):
+            if group.definition.has_manual_failover and group.name in state.unbound_groups:
+                homes[group.name] = node
+    steps = (_build_home_step(name, node) for name, node in homes.items())
+    overrides = ((HOME_OVERRIDE, name, node, 0) for name, node in homes.items())
+    return replace(plan, steps=(*plan.steps, *steps), overrides=(*plan.overrides, *overrides))
+
+
+def _build_home_step(group: str, node: str) -> PlanStep:
+    return PlanStep("override", group, node, code="plan-new-home", args=(("node", node),))
+
+
 # -- Planners, one per command -----------------------------------------------------------------------------------------
 
 
@@ -451,6 +484,8 @@ def _build_evacuation_steps(
         _require_quorum(state, now_ns)
     steps = []
     for group in groups:
+        if home.is_bound(state, group) and not find_active_node(state, group, now_ns):
+            continue  # it is down, and keeps its home
         can_leave = targets[group.name] not in ("", node)
         target = targets[group.name] if can_leave else _choose_alternative(state, group, node, now_ns)
         step = _build_move_step(state, group, node, target, now_ns, last_resort=True)
@@ -470,6 +505,8 @@ def _require_moves(state: EngineState, steps: list[PlanStep], node: str) -> None
     for step in steps:
         if step.kind == "blocked" and state.maintenance_of(step.subject) is not None:
             raise CommandRefusedError("group-in-maintenance", group=step.subject)
+        if step.code == Blocker.NOT_HOME:
+            raise CommandRefusedError("needs-explicit-move", group=step.subject, node=node, other=step.to)
         if step.kind == "blocked":
             raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, reason=step.code)
 
@@ -523,6 +560,8 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         raise CommandRefusedError("other-standby", node=node, other=", ".join(other_nodes))
     held = [group for group in _select_groups(state, command, node) if locate_group(state, group, now_ns) == node]
     groups_to_move = [group for group in held if state.is_enabled(group.name) or group.frozen]
+    local = (group for group in state.groups.values() if locate_group(state, group, now_ns) == node)
+    state = home.assume_unbound(state, _list_serving(state, local, now_ns))
     standby = ("mode", node, "standby", 0)
     if all_groups:
         targets = _forecast_writes(state, command, now_ns, standby)
@@ -550,13 +589,8 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
     ]
     if len(online_nodes) == 1:
         warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
-    return CommandPlan(
-        command,
-        tuple(steps),
-        tuple(warnings),
-        overrides=(standby,),
-        expected=expected,
-    )
+    plan = CommandPlan(command, tuple(steps), tuple(warnings), overrides=(standby,), expected=expected)
+    return _add_homes(state, plan, dict(expected))
 
 
 def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -582,22 +616,40 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
 def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan moving groups to the named node (default: this node), as hb_takeover does."""
     node = command.node or state.node_name
-    groups_to_move = _exclude_followers(
-        [group for group in select_takeover_groups(state, command) if locate_group(state, group, now_ns) != node]
-    )
-    if not groups_to_move:
+    groups = select_takeover_groups(state, command)
+    waiting = [group for group in groups if _needs_failover(state, group, node, now_ns)]
+    elsewhere = [group for group in groups if group in waiting or locate_group(state, group, now_ns) != node]
+    if not elsewhere:
         raise CommandRefusedError("nothing-to-take-over", node=node, scope=command.scope)
-    return _plan_pinned_moves(state, command, groups_to_move, node, now_ns)
+    groups_to_move = [group for group in _exclude_followers(elsewhere) if group not in waiting]
+    moves = _plan_pinned_moves(state, command, groups_to_move, node, now_ns)
+    if not waiting:
+        return _require_any_move(moves)
+    failover = _plan_failover(state, command, waiting, node, now_ns)
+    return replace(
+        moves,
+        steps=(*failover.steps, *moves.steps),
+        overrides=(*failover.overrides, *moves.overrides),
+        expected=(*failover.expected, *moves.expected),
+    )
 
 
 def _plan_pinned_moves(
     state: EngineState, command: Command, groups: list[Group], target: str, now_ns: int
 ) -> CommandPlan:
-    """Plan moving `groups` to `target` and pinning them there. Refuse only if all moves are blocked."""
+    """Plan moving `groups` to `target` and pinning them there."""
+    followers = (other for group in groups for other in influence.list_dependents(state, group))
+    state = home.assume_unbound(state, [*(group.name for group in groups), *_list_serving(state, followers, now_ns)])
     steps = _build_requested_moves(state, command, {group.name: target for group in groups}, now_ns)
-    if all(step.kind == "blocked" for step in steps):
-        raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, reason=steps[0].code)
     return _build_pin_plan(state, command, steps, now_ns)
+
+
+def _require_any_move(plan: CommandPlan) -> CommandPlan:
+    """Return the plan, or raise CommandRefusedError if all of its moves are blocked."""
+    if all(step.kind == "blocked" for step in plan.steps):
+        first = plan.steps[0]
+        raise CommandRefusedError("cannot-move", group=first.subject, node=first.to, reason=first.code)
+    return plan
 
 
 def _build_requested_moves(
@@ -643,13 +695,14 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
         group = state.groups[move.subject]
         if state.config.has_auto_failback(group.definition) and move.to != state.preferred_node(group):
             warnings.append(("move-expires", (("group", group.name), ("node", state.preferred_node(group)), *duration)))
-    return CommandPlan(
+    plan = CommandPlan(
         command,
         (*steps, *pin_steps),
         tuple(warnings),
         overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
         expected=tuple((move.subject, move.to) for move in moves),
     )
+    return _add_homes(state, plan, dict(plan.expected))
 
 
 def _require_group(state: EngineState, command: Command) -> Group:
@@ -664,10 +717,21 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan moving a group to the named node or, by default, to the best alternative."""
     group = _require_group(state, command)
     location = locate_group(state, group, now_ns)
-    target = command.node or _choose_alternative(state, group, location or state.preferred_node(group), now_ns)
+    target = command.node or _choose_move_target(state, group, location, now_ns)
+    if _needs_failover(state, group, target, now_ns):
+        return _plan_failover(state, command, [group], target, now_ns)
     if location == target:
         raise CommandRefusedError("already-on-node", group=group.name, node=target)
-    return _plan_pinned_moves(state, command, [group], target, now_ns)
+    return _require_any_move(_plan_pinned_moves(state, command, [group], target, now_ns))
+
+
+def _choose_move_target(state: EngineState, group: Group, location: str, now_ns: int) -> str:
+    if _awaits_approval(state, group, now_ns):
+        return _choose_failover_node(state, group, now_ns)
+    if home.is_bound(state, group):
+        location = home.find_home(state, group, now_ns)
+    unbound = home.assume_unbound(state, state.groups)
+    return _choose_alternative(unbound, group, location or state.preferred_node(group), now_ns)
 
 
 def list_misplaced_groups(state: EngineState, command: Command, now_ns: int) -> list[Group]:
@@ -728,13 +792,16 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
 
 
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
+    """Plan starting a group that is stopped, has failed, or is waiting for the approval of its failover."""
     group = _require_group(state, command)
     if state.is_omitted(group.name):
         raise CommandRefusedError("alarm-change-incomplete", group=group.name)
     location = locate_group(state, group, now_ns)
-    if group.takeover_delayed:
-        return _plan_manual_takeover(state, command, group, now_ns)
+    if _awaits_approval(state, group, now_ns):
+        return _plan_failover(state, command, [group], _choose_failover_node(state, group, now_ns), now_ns)
+    if (code := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
+        waiting = PlanStep("blocked", group.name, code=code)  # lifting a stop approves no failover
+        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
@@ -778,6 +845,8 @@ def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, st
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     if holder in state.absent_nodes(now_ns) and find_active_node(state, group, now_ns):
         return PlanStep("start", group.name, holder)  # it has missed the stop, and may still run the group
+    if home.is_bound(state, group):
+        holder = home.find_home(state, group, now_ns)
     # A blocker that the command cannot foresee the end of, such as a failed stop, leaves the group without a target.
     step = PlanStep("start", group.name, targets[group.name] or holder or state.failback_node(group))
     if not targets[group.name] and any(constraints.find_blockers(group.configured, step.node, targets.__getitem__)):
@@ -785,17 +854,52 @@ def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, st
     return step
 
 
-def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
-    """Plan performing a delayed or manual takeover now, even if an operator has stopped the group."""
-    start = ("run", group.name, "", 0)
-    target = _forecast_writes(state, command, now_ns, start, ("reserved", group.name, state.node_name, 0))[group.name]
-    node = target or (state.failback_node(group) if state.is_witness else state.node_name)
-    if reason := eligibility.find_blocker(state, node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS):
-        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
-    overrides = (start, ("reserved", group.name, node, 0))
-    owner = find_awaited_owner(state, group, now_ns)
-    steps = (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))
-    return CommandPlan(command, steps, overrides=overrides, expected=((group.name, node),))
+def _awaits_approval(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group should run, and waits for a node that is absent or for an operator to choose one."""
+    if not state.is_enabled(group.name):
+        return False
+    blocker = home.find_blocker(state, group, state.node_name, now_ns)
+    return blocker in APPROVAL_BLOCKERS or now_ns < delayed_takeover.find_wait_end_ns(state, group, now_ns)
+
+
+def _needs_failover(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if only `_plan_failover` can take a group with manual failover to `node`, because no owner hands it over."""
+    if not group.definition.has_manual_failover:
+        return False
+    if _awaits_approval(state, group, now_ns):
+        return True
+    is_down = state.is_enabled(group.name) and not find_active_node(state, group, now_ns)
+    return is_down and not home.permits(state, group, node, now_ns)
+
+
+def _plan_failover(state: EngineState, command: Command, groups: list[Group], node: str, now_ns: int) -> CommandPlan:
+    """Plan starting groups with a manual or delayed failover, which are down, on `node`."""
+    unbound = home.assume_unbound(state, (group.name for group in groups))
+    steps: list[PlanStep] = []
+    returns = []
+    ignored = {Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS}
+    if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
+        ignored |= CONSTRAINT_BLOCKERS
+    for group in groups:
+        if reason := eligibility.find_blocker(unbound, node, group, now_ns, ignored):
+            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
+        owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
+        steps += (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))
+        if not group.definition.has_manual_failover:  # a temporary pin ends the delay
+            returns.append(StateChange(SettingKind.LOCATION, group.name, Setting(node)))
+    expected = tuple((group.name, node) for group in groups)
+    plan = CommandPlan(command, tuple(dict.fromkeys(steps)), returns=tuple(returns), expected=expected)
+    return _add_homes(unbound, plan, dict(expected))
+
+
+def _choose_failover_node(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return where a failover starts the group if the operator names no node."""
+    if home.find_blocker(state, group, state.node_name, now_ns) == Blocker.NO_HOME:
+        raise CommandRefusedError("why-no-home", group=group.name)
+    unbound = home.assume_unbound(state, [group.name])
+    if target := place_groups(unbound, now_ns, Assumptions(started=frozenset({group.name})))[group.name]:
+        return target
+    return state.failback_node(group) if state.is_witness else state.node_name
 
 
 def _forecast_fencing(state: EngineState, group: Group, owner: str, now_ns: int) -> Iterator[PlanStep]:
@@ -1076,7 +1180,11 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
         group = state.groups[name]
         if not targets[name] or state.running_node(name, now_ns) or not quorum.can_elect(state, group, voters):
             return False
-        if group.frozen or group.takeover_delayed or eligibility.find_replica_obstacle(state, group, now_ns):
+        if (
+            group.frozen
+            or _awaits_approval(state, group, now_ns)
+            or eligibility.find_replica_obstacle(state, group, now_ns)
+        ):
             return False
         holders = {
             peer.name
@@ -1200,6 +1308,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     if command.node not in ("", node) or state.is_witness:
         target = command.node if command.node in group.definition.prefer else ", ".join(group.definition.prefer)
         raise CommandRefusedError("promote-other-node", node=target)
+    state = home.assume_unbound(state, [group.name])
     peer = replication.find_peer(state, group)
     other, blocker = peer.name, replication.find_local_blocker(state, group, now_ns)
     if not blocker:
@@ -1220,13 +1329,14 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
     ):
         steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
-    return CommandPlan(
+    plan = CommandPlan(
         command,
         tuple(steps),
         ((loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)),
         level=4,
         expected=((group.name, node),),
     )
+    return _add_homes(state, plan, dict(plan.expected))
 
 
 # -- Undo --------------------------------------------------------------------------------------------------------------
@@ -1313,6 +1423,8 @@ def _plan_undo(state: EngineState, command: Command, now_ns: int) -> CommandPlan
             steps.append(PlanStep("mode", subject, subject, code=code, args=(("node", subject),)))
         elif kind == pins.PIN_OVERRIDE and (value or state.pinned_node(subject)):
             steps.append(_build_pin_step(subject, value, state.pinned_node(subject), expires_s and expires_s - now_s))
+        elif kind == HOME_OVERRIDE:
+            steps.append(_build_home_step(subject, value))
         elif kind == "run" and value:
             stop = _plan_group_stop(state, Command(CommandVerb.STOP, group=subject), now_ns)
             steps += stop.steps

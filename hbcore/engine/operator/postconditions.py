@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import Struct, field
 
-from hbcore.engine.groups.blockers import REPLICA_BLOCKERS
+from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, REPLICA_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off, quorum
@@ -20,7 +20,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, undo
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
-from hbcore.engine.policy import eligibility, health, maintenance
+from hbcore.engine.policy import eligibility, health, home, maintenance
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
@@ -247,7 +247,10 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
         for node in group.definition.prefer
         if (node == state.node_name or node in state.live_peers(now_ns)) and not state.is_standby(node)
     ]
-    if candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
+    candidates = [node for node in candidates if home.permits(state, group, node, now_ns)]
+    if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
+        yield _unmet(f"why-{blocker}", final=True, group=group.name, home=home.find_home(state, group, now_ns))
+    elif candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
         yield from (_unmet("start-failed-on-node", final=True, group=group.name, node=node) for node in candidates)
     elif health.is_barred_everywhere(state, group, now_ns):
         yield _unmet("start-no-healthy-node", final=True, group=group.name)

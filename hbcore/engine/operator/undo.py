@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from hbcore.engine.operator import pins
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
+from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, HOME_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.undo import Setting, SettingKey, SettingKind, StateChange
 
 OVERRIDE_KINDS = {
     SettingKind.PIN: pins.PIN_OVERRIDE,
+    SettingKind.HOME: HOME_OVERRIDE,
     SettingKind.STOPPED: "run",
     SettingKind.GROUP_MAINTENANCE: FROZEN_OVERRIDE,
     SettingKind.STANDBY: "mode",
@@ -38,6 +39,8 @@ def is_undoable(plan: CommandPlan) -> bool:
     if plan.command.verb is CommandVerb.START and started - {plan.command.group}:
         return False  # the groups that were waiting for this one would go on running without it
     kinds = {kind for kind, _, _, _ in plan.overrides}
+    if any(kind == HOME_OVERRIDE and subject in started for kind, subject, _, _ in plan.overrides):
+        return False  # after a failover, the former home lacks the new writes
     return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and plan.command.verb is not CommandVerb.UNDO
 
 
@@ -67,13 +70,13 @@ def is_valid(state: EngineState, change: StateChange) -> bool:
     """True if an operator's command could have been preceded by this setting. Its subject is not checked."""
     if change.kind in FIXED_VALUES:
         return change.before.value in ("", FIXED_VALUES[change.kind]) and not change.before.expires_s
-    if change.kind is SettingKind.PIN:
+    if change.kind in (SettingKind.PIN, SettingKind.HOME):
         return change.before.value in ("", *state.config.nodes)
     return change.kind is SettingKind.LOCATION and change.before.value in state.config.nodes
 
 
 def list_overrides(changes: Sequence[StateChange], now_s: int) -> Iterator[tuple[str, str, str, int]]:
-    """Yield the `CommandPlan.overrides` that restore the pins, stops and standby modes among `changes`."""
+    """Yield the `CommandPlan.overrides` that restore the pins, homes, stops and standby modes among `changes`."""
     for change in changes:
         if change.kind in OVERRIDE_KINDS and change.kind not in MAINTENANCE_KINDS and change.before != change.after:
             setting = change.before.at(now_s)

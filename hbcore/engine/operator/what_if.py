@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import FOLLOWER_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import health, replication
+from hbcore.engine.policy import health, home, replication
 from hbcore.engine.policy.constraints import ConstraintIndex, NodeOptions, assign_nodes
 from hbcore.engine.policy.target_placement import Assumptions, find_active_node, find_candidate_blocker, place_groups
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
-from hbcore.model.config import MANUAL_TAKEOVER, ClusterConfig, GroupDef, StaleData
+from hbcore.model.config import ClusterConfig, GroupDef, StaleData
 from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming, compute_lease_timing, unfenced_takeover_ns
 
 
@@ -42,7 +42,10 @@ def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> Com
     if state.quorum_forced and state.node_name in lost_nodes:
         can_decide = False
     before = place_groups(state, now_ns)
-    targets = place_groups(state, now_ns, Assumptions(lost=frozenset(state.config.nodes).difference(survivors)))
+    gone = frozenset(state.config.nodes).difference(survivors)
+    # For a group with manual failover, the forecast names the node that an approval would choose.
+    stranded = [name for name, group in state.groups.items() if find_active_node(state, group, now_ns) in gone]
+    targets = place_groups(home.assume_unbound(state, stranded), now_ns, Assumptions(lost=gone))
     forecasts: dict[str, PlanStep] = {}
     for name, group in state.groups.items():
         source = find_active_node(state, group, now_ns)
@@ -236,8 +239,8 @@ def _forecast_takeover(
         return PlanStep("blocked", group.name, source, target, code=blocker, args=nodes)
     step = _forecast_undelayed_takeover(config, lease, group, source, target, armed=armed)
     args = (("node", target),)
-    if group.takeover_delay_ns == MANUAL_TAKEOVER:
-        return PlanStep("blocked", group.name, source, target, code=Blocker.TAKEOVER_DELAYED, args=args)
+    if group.has_manual_failover:
+        return PlanStep("blocked", group.name, source, target, code=Blocker.HOME_ABSENT, args=(*args, ("home", source)))
     if group.takeover_delay_ns and step.kind == "move":  # the end of a delay does not replace a confirmation
         return PlanStep("blocked", group.name, source, target, code="takeover-after-delay", args=args)
     return step

@@ -18,7 +18,7 @@ The other modules serve both modes:
 * `constraints` evaluates `runs_with`, `starts_after` and `prefers_apart`.
 * `dependents` stops a group before the one that it runs with and starts after.
 * `influence` keeps a group off the nodes on which a group that runs with it cannot run.
-* `delayed_takeover` reserves a group for its owner.
+* `home` keeps a group with manual failover on one node, and `delayed_takeover` waits longer for a lost owner.
 * `interruption` tells an outage from a planned move, for the status.
 * `maintenance` freezes a group, and adopts it again afterwards.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.

@@ -16,7 +16,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import constraints, dependents, health, replication
+from hbcore.engine.policy import constraints, delayed_takeover, dependents, health, home, replication
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState, definition_differs
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
@@ -152,6 +152,8 @@ def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> 
         yield Blocker.FENCING
     if code := health.find_blocker(state, group, node, now_ns):
         yield code
+    if code := home.find_blocker(state, group, node, now_ns):
+        yield code
 
 
 def _maintenance_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
@@ -211,8 +213,8 @@ def _local_blockers(state: EngineState, group: Group, now_ns: int) -> Iterator[s
         yield Blocker.NO_CARRIER
     if must_wait_for_peer(state, group, now_ns):
         yield Blocker.STARTED_ALONE
-    if group.takeover_delayed:
-        yield Blocker.TAKEOVER_DELAYED
+    if delayed_takeover.is_waiting(state, group, now_ns):
+        yield Blocker.TAKEOVER_SCHEDULED
     if group.election.unlisted_node:
         yield Blocker.UNLISTED
     lacks_version = state.is_outdated or state.is_disputed(group)

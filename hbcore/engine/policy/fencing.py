@@ -262,8 +262,8 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         group.phase is GroupPhase.BLOCKED and cause is not FenceCause.STOP_FAILED
     ):
         return None
-    # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
-    return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
+    # With manual failover, a node that is heard may still be sending its last writes. An operator decides its fate.
+    return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else None
 
 
 def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -278,7 +278,7 @@ def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, n
     if not group.definition.runs_with or report is None or not report.is_blocked:
         return set()
     primary = influence.find_primary(state, group)
-    if primary.definition.takeover_delay_ns or primary.phase is GroupPhase.BLOCKED:  # it would not start here
+    if primary.definition.has_manual_failover or primary.phase is GroupPhase.BLOCKED:  # it would not start here
         return set()
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
         return {Blocker.TOGETHER}
@@ -428,7 +428,7 @@ def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:
     has_watchdog = state.uses_majority and not state.quorum_forced and not state.pulse.watchdog_error
     if not group.exclusive or not (has_watchdog or state.node_name in state.config.fenceable_nodes):
         return False
-    if group.definition.takeover_delay_ns:  # see `_find_cause`
+    if group.definition.has_manual_failover:  # see `_find_cause`
         return False
     survivors = _list_survivors(state, now_ns)
     if state.uses_majority and len(survivors) < state.majority:

@@ -1,8 +1,8 @@
 """How the groups that run with a primary affect the choice of its node (docs/decisions/0054).
 
 As with Pacemaker's colocation option `influence`, a primary avoids the nodes on which a dependent cannot run, unless no
-node is better. Only failures and faults count. A dependent that is merely not ready, as during a probe, a move or the
-rollout of an edit, never moves its primary. Nothing here changes any state.
+node is better. Only failures, faults and homes count. A dependent that is merely not ready, as during a probe, a move
+or the rollout of an edit, never moves its primary. Nothing here changes any state.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import delayed_takeover, health
+from hbcore.engine.policy import health, home
 from hbcore.engine.state import EngineState
 from hbcore.model.config import AllFail
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, OwnershipState
@@ -76,14 +76,16 @@ def estimate_losses(
     if not dependents:
         return {}
     requested = state.pinned_node(group.name) if state.is_move_pending(group) else ""
-    if any(_cannot_follow(state, other, location) for other in dependents):
+    if any(_cannot_follow(state, other) for other in dependents):
         # Any automatic move would leave that group behind.
         allowed = (location, requested) if location else group.definition.prefer
         return {node: DependentLoss(0 if node in allowed else 1, 0) for node in group.definition.prefer}
     losses = {}
     for node in group.definition.prefer:
         may_retry = node in (location, requested)
-        faulty = [other for other in dependents if _is_faulty(state, other, node)]
+        faulty = [
+            other for other in dependents if _is_faulty(state, other, node) or home.is_elsewhere(state, other, node)
+        ]
         failed = [
             other
             for other in dependents
@@ -112,9 +114,10 @@ def is_report_pending(state: EngineState, group: Group, node: str) -> bool:
     return False
 
 
-def has_failed_dependent(state: EngineState, group: Group) -> bool:
-    """True if a dependent has failed on this node, and has stopped."""
-    return any(other.lifecycle.failed and other.phase is GroupPhase.IDLE for other in list_dependents(state, group))
+def has_barred_dependent(state: EngineState, group: Group) -> bool:
+    """True if a dependent is stopped on this node, and has failed here or has another home."""
+    stopped = (other for other in list_dependents(state, group) if other.phase is GroupPhase.IDLE)
+    return any(other.lifecycle.failed or home.is_elsewhere(state, other, state.node_name) for other in stopped)
 
 
 def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -131,9 +134,7 @@ def has_lasting_fault(state: EngineState, group: Group, node: str, now_ns: int) 
     return False
 
 
-def _cannot_follow(state: EngineState, group: Group, location: str) -> bool:
-    if location == state.node_name and delayed_takeover.awaits_recovery(state, group):
-        return True
+def _cannot_follow(state: EngineState, group: Group) -> bool:
     return bool(state.maintenance_of(group.name) or state.blocked_nodes(group))
 
 

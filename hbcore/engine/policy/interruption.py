@@ -1,4 +1,4 @@
-"""Tell an outage of a group from a planned interruption, for the status. No decision depends on this.
+"""Tell an outage of a group from a planned interruption, for the status.
 
 An outage begins when the group fails or loses its node, and ends when it has started on any node, or an operator stops
 it or begins a maintenance. Heartbeats carry it, because a peer cannot see why a group is starting, and a node that

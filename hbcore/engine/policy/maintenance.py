@@ -19,7 +19,7 @@ from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins
 from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
-from hbcore.engine.policy import delayed_takeover, dependents
+from hbcore.engine.policy import dependents, home
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -117,7 +117,7 @@ def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now
     group.ownership.lose(group.ownership.epoch)
     group.ownership.record_release_taken()
     group.ownership.set_contested(False)
-    group.is_located = group.takeover_delayed = False
+    group.is_located = False
     group.isolated_since_ns = 0
     group.maintenance_seq = state.next_persist_seq
     group.lifecycle.begin_maintenance(now_ns)
@@ -176,15 +176,12 @@ def _update_frozen(
             lifecycle.forget_states()
     if state.is_witness:
         lifecycle.skip_probe()
-    if override.owner == state.node_name and not override.ending:
-        delayed_takeover.reserve_as_last_owner(state, group, now_ns)
     may_end = override.ending and not state.membership.leaving and not find_exit_obstacle(state, group, now_ns)[0]
     instances = find_instances(state, group, now_ns) if may_end else []
     adopt = instances == [state.node_name] and not _may_check_rise(group, now_ns)
     if policy.vote_in_maintenance(state, group, now_ns, adopt=adopt):
         _adopt(state, group, now_ns)
     elif may_end and not instances and _may_end_without_instance(state, group, now_ns):
-        delayed_takeover.begin_delay(state, group, override.owner, now_ns)
         _end(state, group, override, now_ns)
         _thaw(state, group, now_ns)
 
@@ -217,6 +214,7 @@ def _adopt(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.confirm(state.next_epoch(group), ADOPTED)
     _reset_history(state, group, now_ns)
     group.lifecycle.adopt(now_ns)
+    home.follow_moved_instance(state, group, now_ns)
     group.log.add("maintenance-adopted", kind="start")
 
 

@@ -18,7 +18,7 @@ from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import delayed_takeover, eligibility, moves
+from hbcore.engine.policy import delayed_takeover, eligibility, home, moves
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.placement import would_hand_over
@@ -339,7 +339,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "no-majority"
         return
     may_miss_stop = group.lifecycle.stopped and state.is_catching_up(now_ns)
-    if may_miss_stop or not delayed_takeover.is_reservation_current(state, group, now_ns):
+    if may_miss_stop or not home.is_settled(state, group, now_ns):
         election.unclaimed_since_ns = 0
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
@@ -353,7 +353,6 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         blocker
         or state.nodes_not_stopped(group, now_ns)
         or (now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns))
-        or delayed_takeover.find_awaited_owner(state, group, now_ns)
         or _may_owner_reappear(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
@@ -440,7 +439,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     election = group.election
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
-    if election.elected_ns and may_own and delayed_takeover.reserve_for_start(state, group, now_ns):
+    if election.elected_ns and may_own and home.is_settled(state, group, now_ns):
         if lost_owner := delayed_takeover.find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
@@ -456,7 +455,6 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     if (
         higher_ranked
         or _has_claim_timed_out(state, group, now_ns)
-        or delayed_takeover.find_awaited_owner(state, group, now_ns)
         or eligibility.find_local_blocker(state, group, now_ns)
     ):
         election.withdraw()
@@ -468,13 +466,11 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
 
     A vote for an exclusive group appears only once it is on disk. Such a claim therefore remains for as long as the
     nodes that have not voted could still complete its majority: a retry would only queue more writes on a slow disk.
-    The same applies to a group whose reservation must be stored.
     """
     waited_ns = now_ns - group.election.since_ns
     if waited_ns < CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns:
         return False
-    needs_disk = group.exclusive or group.definition.takeover_delay_ns
-    if not needs_disk or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
+    if not group.exclusive or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
         return True
     return _count_attainable_votes(state, group, now_ns) < state.majority
 

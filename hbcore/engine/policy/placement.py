@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import SCRIPT_MISSING, START_ONLY_BLOCKERS, B
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility, fencing, health, influence, target_placement
+from hbcore.engine.policy import eligibility, fencing, health, home, influence, target_placement
 from hbcore.engine.policy.target_placement import find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
@@ -52,7 +52,14 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         local_blocker = SCRIPT_MISSING
     if local_blocker in (Blocker.STOPPED, Blocker.OMITTED):
         return Placement(None, local_blocker)
-    if local_blocker == Blocker.CHECK_PENDING or _is_loading(state, group, local_blocker, now_ns):
+    if home.must_stop(state, group, now_ns):
+        successor = _choose_successor(state, group, now_ns)
+        return Placement(successor or None, local_blocker)
+    if (
+        local_blocker == Blocker.CHECK_PENDING
+        or _is_loading(state, group, local_blocker, now_ns)
+        or home.is_new(state, group)
+    ):
         return Placement(state.node_name, local_blocker)
     if local_blocker and (successor := _choose_successor(state, group, now_ns)):
         return Placement(successor, local_blocker)
@@ -68,7 +75,7 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         return Placement(None, Blocker.TOGETHER)
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
-    if group.definition.follows_leader:  # neither a failback nor a pin overrules the service's election
+    if group.definition.follows_leader or home.is_bound(state, group):  # neither a failback nor a pin overrules these
         return Placement(state.node_name, local_blocker)
     if _may_belong_elsewhere(state, group, now_ns):
         target = find_target(state, group, now_ns)
@@ -239,7 +246,7 @@ def _find_dependent_delay(state: EngineState, group: Group, node: str, now_ns: i
         return code
     if group.phase is GroupPhase.IDLE:
         return ""
-    if not influence.has_failed_dependent(state, group):  # failures need no damping, because each bars a node
+    if not influence.has_barred_dependent(state, group):  # failures need no damping, because each bars a node
         if group.failback.manual:
             return FAILBACK_DAMPED
         if group.lifecycle.is_starting or not influence.has_lasting_fault(state, group, node, now_ns):

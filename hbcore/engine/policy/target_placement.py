@@ -21,7 +21,7 @@ from hbcore.engine.groups.blockers import (
 )
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import eligibility, health, influence, replication
+from hbcore.engine.policy import eligibility, health, home, influence, replication
 from hbcore.engine.policy.constraints import NodeOptions, PlacementCache, assign_nodes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
@@ -188,7 +188,7 @@ def _list_lifted(state: EngineState, group: Group, node: str, now_ns: int, assum
     if group.name in assumed.cleared:
         lifted |= FAILURE_BLOCKERS
     if group.name in assumed.started:
-        lifted.add(Blocker.TAKEOVER_DELAYED)
+        lifted.add(Blocker.TAKEOVER_SCHEDULED)
     if group.name in assumed.started or is_start_unacknowledged(state, group, node, now_ns):
         # No peer is ready for a stopped group, so that says nothing about the peer.
         is_online = node in state.peers and state.peers[node].report.mode is NodeMode.ONLINE
@@ -205,7 +205,7 @@ def _list_options(state: EngineState, group: Group, now_ns: int, assumed: Assump
         return NodeOptions()
     holder = _find_remaining_holder(state, group, now_ns, assumed)
     location = holder if holder == find_active_node(state, group, now_ns) else ""
-    if location and health.must_stop(state, group, location):
+    if location and (health.must_stop(state, group, location) or home.is_elsewhere(state, group, location)):
         holder = location = ""
     others = [
         node

@@ -172,8 +172,8 @@ def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     """True if this node sends ARP but no IP traffic, and the peer would take over a non-exclusive group.
 
     A full connection tracking table has that effect. The ARP replies prevent the takeover (row S6). The peer does not
-    receive the release, so it must be able to tell from the addresses alone. With a delayed or manual failover, it is
-    not ready until it may take over.
+    receive the release, so it must be able to tell from the addresses alone. With a delayed failover, it is not ready
+    until it may take over.
     """
     return (
         not group.exclusive
@@ -293,7 +293,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, no
     Adopting the group starts nothing, and keeps the epoch. The evidence is the same as that with which an owner
     restarts a resource while its peer is lost (docs/decisions/0010).
     """
-    if not group.has_kept_running or not group.ownership.assigned or group.takeover_delayed:
+    if not group.has_kept_running or not group.ownership.assigned:
         return False
     if state.peer.heard_ns or _find_startup_doubt(state, now_ns):
         return False

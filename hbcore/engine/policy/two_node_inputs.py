@@ -5,7 +5,7 @@ from __future__ import annotations
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.policy import health
+from hbcore.engine.policy import health, home
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import (
@@ -48,6 +48,7 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         peer_ready=peer_report is not None
         and peer_report.ready
         and not peer_report.refuses_start
+        and home.permits(state, group, state.peer.name, now_ns)
         and not health.find_blocker(state, group, state.peer.name, now_ns),
         peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= state.lease.lease_ns
         and group.address_probe.peer_host_seen_ns > 0,

@@ -63,7 +63,10 @@ def clear_overrides(directory: Path) -> None:
     with contextlib.suppress(atomic_file.StateFileError):
         stored = atomic_file.read(directory / STATE_FILE, STATE_FORMAT, StoredState)
         if stored is not None:
-            save(directory, msgspec.structs.replace(stored, overrides=(), newest_version=ConfigVersion()))
+            cleared = msgspec.structs.replace(
+                stored, overrides=(), newest_version=ConfigVersion(), has_compared_homes=False
+            )
+            save(directory, cleared)
 
 
 def peek(directory: Path) -> StoredState:

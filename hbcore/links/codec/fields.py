@@ -75,7 +75,7 @@ _HOLDERS_SILENT = 0x200
 _EPOCH_SHIFT = 10
 # These are rarely set, so as the highest bits they do not lengthen the usual varint.
 _FAULTY = 1 << 47
-_RESERVATION_UNSAVED = 1 << 46
+_HOME_UNSAVED = 1 << 46
 _IN_OUTAGE = 1 << 45
 _MAX_EPOCH = (_IN_OUTAGE - 1) >> _EPOCH_SHIFT
 
@@ -102,7 +102,7 @@ class _WireOverrideKind(StrEnum):
     FORCED = "forced"
     IGNORE_ARP = "no-arp"
     OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
-    RESERVED = "reserved"
+    HOME = "home"
     FENCING = "fencing"
     FROZEN = "frozen"
     NODE_MAINTENANCE = "maint"
@@ -162,7 +162,7 @@ def pack_epoch(report: GroupReport) -> int:
     flags |= _REPLICAS_CONNECTED * report.replicas_connected
     flags |= _STRAY * report.stray | _UNRESOLVED * report.unresolved
     flags |= _HOLDERS_SILENT * report.holders_silent | _FAULTY * report.faulty
-    flags |= _RESERVATION_UNSAVED * report.reservation_unsaved | _IN_OUTAGE * report.in_outage
+    flags |= _HOME_UNSAVED * report.home_unsaved | _IN_OUTAGE * report.in_outage
     return clamp(report.epoch, _MAX_EPOCH) << _EPOCH_SHIFT | flags
 
 
@@ -263,7 +263,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         unresolved=bool(packed_epoch & _UNRESOLVED),
         holders_silent=bool(packed_epoch & _HOLDERS_SILENT),
         faulty=bool(packed_epoch & _FAULTY),
-        reservation_unsaved=bool(packed_epoch & _RESERVATION_UNSAVED),
+        home_unsaved=bool(packed_epoch & _HOME_UNSAVED),
         in_outage=bool(packed_epoch & _IN_OUTAGE),
     )
 

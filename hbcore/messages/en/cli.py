@@ -88,8 +88,8 @@ MESSAGES: dict[str, str] = {
     "node-start": "{node} has not joined yet, because it has no systemd. Start hbcored on it, also at boot",
     "node-old-address": "cannot tell which ucast line in ha.cf belongs to {node}, because its name does not resolve to "
     "any of their addresses. Use --old-address IP",
-    "node-failover-deferred": "{group} is waiting for its lost node, and could start on the new host without its data. "
-    "First run `hbctl group start {group}` to fail over",
+    "node-loses-home": "{node} will no longer be the home of {group}, which then stays down until you run `hbctl group "
+    "move {group} NODE`",
     "node-old-may-run": "{group} may still be running on the {node} that was lost, and could then run twice. Power "
     "that machine off, even if you have reinstalled it. Run `hbctl fence confirm {node}` while it is off, and then add "
     "the node again",

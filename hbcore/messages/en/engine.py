@@ -121,7 +121,6 @@ MESSAGES: dict[str, str] = {
     "asked-standby": "standby requested for {about} ({scope})",
     "asked-online": "{about} set online",
     "asked-takeover": "takeover requested for {about} ({scope})",
-    "takeover-delayed": "{peer} is unreachable; failover of {group} is deferred (`failover` in hbcore.yaml)",
     "asked-group-start": "start requested for {about}",
     "asked-group-stop": "stop requested for {about}",
     "asked-group-restart": "restart requested for {about}",
@@ -171,7 +170,11 @@ MESSAGES: dict[str, str] = {
     "cause-still-answers": "another node still answers for the virtual IP",
     "cause-unfenced": "an offline node is not fenced",
     "cause-started-alone": "peer not seen since startup",
-    "cause-takeover-delayed": "failover deferred",
+    "cause-takeover-scheduled": "failover deferred",
+    "cause-not-home": "its home is another node",
+    "cause-home-absent": "its home is unreachable",
+    "cause-no-home": "it has no home",
+    "cause-home-unconfirmed": "its home is unconfirmed",
     "cause-leaving": "hbcored shutting down",
     "cause-failback": "failback",
     "cause-isolated-handover": "ping node unreachable",
@@ -228,7 +231,10 @@ MESSAGES: dict[str, str] = {
     "why-address-device-down": "the interface for its virtual IP is down on {node}",
     "why-address-ipv6-off": "IPv6 is disabled on the interface for its virtual IP on {node}",
     "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic",
-    "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual",
+    "why-not-home": "failover is manual, so it runs only on its home, {home}",
+    "why-home-absent": "failover is manual, and its home, {home}, is unreachable",
+    "why-no-home": "failover is manual, and no node is its home",
+    "why-home-unconfirmed": "failover is manual, and {home} cannot ask its peer whether the group has moved",
     "why-takeover-scheduled": "the node that ran it is unreachable. It fails over at {failover_time}",
     "why-takeover-after-delay": "fails over after the `failover` delay in hbcore.yaml, or now with `hbctl group start "
     "{group}`",
@@ -480,6 +486,7 @@ MESSAGES: dict[str, str] = {
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
+    "plan-new-home": "{node} becomes its home, and only a command moves it from there",
     "plan-pinned": "pinned to {node} until `hbctl group unpin {group}`",
     "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group unpin {group}`",
     "move-expires": "after {duration}, {group} is stopped and moved back to {node}, unattended",
@@ -504,6 +511,8 @@ MESSAGES: dict[str, str] = {
     "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
+    "change-needs-home": "the change stops {group}, which needs to be running to get its home. First run `hbctl group "
+    "edit {group} --failover manual`",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
     "changed. Bring it back, or run `hbctl node fence {node}`. If you are sure that it is off, run "
@@ -532,6 +541,8 @@ MESSAGES: dict[str, str] = {
     "other-standby": "{other} is already in standby, so no node would be left to run groups",
     "not-standby": "{node} is not in standby",
     "no-two-way-heartbeat": "cannot send the command to {node}: no two-way heartbeat",
+    "needs-explicit-move": "{group} has manual failover, and would stay on {node}. First run `hbctl group move "
+    "{group} {other}` or `hbctl group stop {group}`",
     "no-other-node": "cannot move {group} to {other}: {reason}. To stop it: `hbctl group stop {group}`",
     "nothing-to-move": "{node} has no groups to hand over (scope: {scope})",
     "nothing-to-take-over": "nothing to take over: the groups are already on {node}",

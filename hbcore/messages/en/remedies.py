@@ -25,7 +25,9 @@ MESSAGES: dict[str, str] = {
     "and the cluster was not changed while {node} was down",
     "remedy-why-node-list-differs": "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "remedy-why-timing-unconfirmed": "Restore the heartbeats or, if {peer} is off: `hbctl fence confirm {peer}`",
-    "remedy-why-takeover-delayed": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-home-absent": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-home-unconfirmed": "If {home} has the latest data: `hbctl group start {group}`",
+    "remedy-why-no-home": "Name the node with the latest data: `hbctl group move {group} NODE`",
     "remedy-why-takeover-scheduled": "To fail over now: `hbctl group start {group}`",
     "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
     "remedy-maintenance-owner-lost": "Start hbcored on {node}. If the machine is off, a failover needs `hbctl fence "

@@ -123,12 +123,12 @@ def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster
     start_cluster(c)
     with assert_no_split_brain(c):
         c.power_off("node1")
-        until(lambda: "why-takeover-delayed" in alarms(c, "node2"))
+        until(lambda: "why-home-absent" in alarms(c, "node2"))
         assert c.hbctl("node2", "system", "reload").code == 0
-        until(lambda: "why-takeover-delayed" in alarms(c, "node2"))
+        until(lambda: "why-home-absent" in alarms(c, "node2"))
         time.sleep(2)
         assert group_status(c, "node3")["node"] is None
         result = c.hbctl("node3", "group", "start", "192.168.100.100")
         assert result.code == 0, result
         c.wait_served(by="node2")
-        assert "why-takeover-delayed" not in alarms(c, "node2")
+        assert "why-home-absent" not in alarms(c, "node2")

@@ -1,16 +1,17 @@
-"""`failover: manual` through a blackout, with real daemons and fencing. The database's ledger gives the verdict."""
+"""`failover: manual` through shutdowns and blackouts, with real daemons and fencing, judged by a write ledger."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import permutations
+from itertools import permutations, product
 
 import pytest
 
 from tests.support.cluster.database import (
     LONGEST_TAKEOVER_S,
+    PAIR,
     PAIR_WITH_WITNESS,
     THREE_NODES,
     TOPOLOGIES,
@@ -18,7 +19,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, until
+from tests.support.cluster.queries import alarms, stop_hbcored, until
 
 BOOT_INTERVAL_S = 3  # enough for the first two nodes to hold an election
 
@@ -68,6 +69,30 @@ def test_database_returns_to_its_owner_in_any_boot_order(topology: Topology) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("clean", [(), ("node1",), ("node2",), ("node1", "node2", "node3")], ids="+".join)
+@pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=lambda topology: topology.name)
+def test_database_keeps_its_home_in_any_order_of_shutdowns(topology: Topology, clean: tuple[str, ...]) -> None:
+    """The nodes in `clean` shut down, and the others lose power. A witness leaves last and boots first."""
+    with start_on_node2(topology) as c:
+        servers = ("node1", "node2")
+        witnesses = [node for node in c.nodes if node not in servers]
+        for stop_order, boot_order in product(permutations(servers), repeat=2):
+            starts = c.starts()
+            for node in (*stop_order, *witnesses):
+                if node in clean:
+                    stop_hbcored(c, node)
+                c.power_off(node)
+                time.sleep(BOOT_INTERVAL_S)
+            for node in (*witnesses, *boot_order):
+                c.power_on(node)
+                time.sleep(BOOT_INTERVAL_S)
+            until(c.sole_writer, 90)
+            c.wait_healthy()
+            assert c.starts() == [*starts, "node2"], (stop_order, boot_order)
+        assert c.fence_count() == 0
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name)
 def test_database_of_a_missing_owner_waits_for_a_command(topology: Topology) -> None:
     with start_on_node2(topology) as c:
@@ -76,7 +101,7 @@ def test_database_of_a_missing_owner_waits_for_a_command(topology: Topology) -> 
         time.sleep(LONGEST_TAKEOVER_S)
         assert (c.starts(), c.fence_count()) == (["node1", "node2"], 0)
         assert c.hbctl("node1", "health").code == 2
-        assert "why-takeover-delayed" in alarms(c, "node1")
+        assert "why-home-absent" in alarms(c, "node1")
         result = c.hbctl("node3", "group", "start", VIP, "--yes")
         assert result.code == 0, result
         c.wait_serving("node1")

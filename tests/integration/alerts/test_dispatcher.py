@@ -100,7 +100,7 @@ def test_lost_node_is_notified_once_and_resolved_once() -> None:
     assert not collector.observe(status(BOTH_UP), 5)
     ((delay_s, opened),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-ping-target-lost", "web")), 3600)
     assert delay_s <= 3 and not opened.resolved and list_codes(opened) == ["alarm-lost-node", "why-ping-target-lost"]
-    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-delayed", "web")), 100), (
+    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-home-absent", "web")), 100), (
         "a consequence is not a new incident"
     )
     ((delay_s, resolved),) = collector.observe(status(BOTH_UP), 3600)

@@ -158,7 +158,8 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     EngineState: _field_spec(
         constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
-        " alarm_flags unverified_replicas damped_on_peers placement_cache",
+        " alarm_flags unverified_replicas damped_on_peers placement_cache"
+        " unbound_groups confirmed_homes has_compared_homes",
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
@@ -236,7 +237,8 @@ FIELDS: dict[type, FieldSpec] = {
             "fault_since_ns": int,
             "needs_reset": bool,
             "idle_until_ns": int,
-            "takeover_delayed": bool,
+            "written_home": type(None),
+            "home_seq": int,
             "in_outage": bool,
             "last_active_ns": int,
         },

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, CONSTRAINT_BLOCKERS, HOME_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.engine.policy.influence import find_primary
 from hbcore.model.commands import CommandVerb
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND, GroupDef
+from hbcore.model.config import SECOND, GroupDef
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
@@ -178,22 +180,34 @@ def stop_abandoned_services(world: SimWorld) -> None:
 
 
 def approve_takeovers(world: SimWorld) -> None:
-    """Start the groups with manual failover that are waiting for an operator."""
+    """Give another home to each group with manual failover that is down and cannot start on its present one."""
     for machine in world.machines:
         for group in list(machine.engine.state.groups.values()) if machine.engine else ():
-            if group.takeover_delayed and group.definition.takeover_delay_ns == MANUAL_TAKEOVER:
-                refusal = machine.run_command(CommandVerb.START, group=group.name)
-                if refusal == "cannot-move" and group.definition.runs_with:
-                    _fetch_primary(machine, group)
+            if group.definition.has_manual_failover and _is_stranded(machine, group):
+                _fetch(machine, group)
 
 
-def _fetch_primary(machine: SimMachine, group: Group) -> None:
-    """Move the primary of a failed dependent to the machine. With manual failover, it does not leave by itself."""
+def _is_stranded(machine: SimMachine, group: Group) -> bool:
     assert machine.engine is not None
     state = machine.engine.state
+    if not state.is_enabled(group.name) or state.is_witness:
+        return False
+    if home.find_blocker(state, group, machine.name, machine.now) in APPROVAL_BLOCKERS:
+        return True
+    node = home.find_home(state, group, machine.now)
+    return node in state.peers and bool(eligibility.find_move_blocker(state, node, group, machine.now, [Blocker.AFTER]))
+
+
+def _fetch(machine: SimMachine, group: Group) -> None:
+    """Move the group to the machine or, if the group that it runs with is elsewhere, first that one."""
+    assert machine.engine is not None
+    state = machine.engine.state
+    refusal = machine.run_command(CommandVerb.MOVE, machine.name, group.name)
     primary = find_primary(state, group).name
-    report = state.peer_reports(group).get(state.running_node(primary, machine.now))
-    if report is not None and report.failed:
+    node = state.running_node(primary, machine.now)
+    if not refusal or not group.definition.runs_with or node not in state.peers:
+        return
+    if eligibility.find_move_blocker(state, node, group, machine.now, HOME_BLOCKERS | CONSTRAINT_BLOCKERS):
         machine.run_command(CommandVerb.MOVE, machine.name, primary)
 
 

@@ -140,7 +140,12 @@ def _shut_down_node(machine: SimMachine, rng: RandomStream) -> None:
     _stop_hbcored(machine)
     if rng.chance(0.5):
         machine.power_off()
-    _require(world, lambda: recovery.is_all_served(world), f"a group has not survived the shutdown of {machine.name}")
+
+    def is_served() -> bool:
+        recovery.approve_takeovers(world)  # a shutdown does not move a group with manual failover
+        return recovery.is_all_served(world)
+
+    _require(world, is_served, f"a group has not survived the shutdown of {machine.name}")
     with expect_no_stops(world, groups):
         rng.choice(machine.peers).kill_daemon()
         world.run(rng.uniform(1, 8))

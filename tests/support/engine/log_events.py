@@ -61,7 +61,6 @@ claiming                warning  move     group row
 takeover-canceled       warning  other    group row
 takeover-vetoed         warning  move     group peer
 taken-over              warning  move     group peer
-takeover-delayed        error    failure  group peer
 moving                  info     move     group to why
 pin-removed             warning  move     group
 hook-failed             error    failure  group event detail

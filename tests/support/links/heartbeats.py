@@ -68,7 +68,7 @@ def largest_heartbeat() -> Heartbeat:
         True,
         Connectivity.SUSPENDED,
         faulty=True,
-        reservation_unsaved=True,
+        home_unsaved=True,
         in_outage=True,
     )
     interface = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")

@@ -15,7 +15,7 @@ from hbcore.admin.provision.hosts import Host, adapt_files
 from hbcore.admin.provision.new_node import (
     _detect_unicast_links,
     _require_groups_located,
-    _require_no_deferred_failover,
+    _warn_of_lost_homes,
 )
 from hbcore.admin.provision.preflight import check_unicast_targets
 from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings, advise_on_profile
@@ -168,14 +168,11 @@ def test_vm_profile_is_explained_for_virtual_servers(options: SetupOptions, code
     assert [message.code for message in advise_on_profile(options, hosts)] == codes
 
 
-def test_server_is_not_rebuilt_while_a_failover_is_deferred() -> None:
+def test_preview_of_a_rebuild_names_the_groups_that_lose_their_home() -> None:
     status = healthy_status()
-    waiting = replace(status.groups[0], prefer=["a.example", "b"], reasons=[make_message("why-takeover-delayed")])
-    with pytest.raises(ControlError) as refusal:
-        _require_no_deferred_failover(replace(status, groups=[waiting]), "a")
-    assert refusal.value.code == "node-failover-deferred"
-    _require_no_deferred_failover(replace(status, groups=[waiting]), "witness")
-    _require_no_deferred_failover(replace(status, groups=[replace(waiting, target_state="stopped")]), "a")
+    status = replace(status, groups=[replace(status.groups[0], home="a.example")])
+    assert [message.code for message in _warn_of_lost_homes(status, "a")] == ["node-loses-home"]
+    assert list(_warn_of_lost_homes(status, "b")) == []
 
 
 def test_lost_server_is_rebuilt_only_if_no_exclusive_group_may_run_there() -> None:

@@ -188,6 +188,7 @@ class SimDaemon:
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
             self.machine.world.checker.on_command(self.machine, command)
+            self.machine.world.checker.manual_failover.on_plan(plan)
             self._command_id += 1
             self.send_events(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         return plan.refused

@@ -10,7 +10,7 @@
     L3  A live peer is not declared lost.
     L4  A group does not stay on a node where a health check fails while a healthy node is eligible (`health_checks`).
     D   DRBD loses no acknowledged write (see `replication`).
-    M   A group with manual failover is not taken over without a command (see `manual_failover`).
+    M   A group with manual failover changes nodes only on a command (see `manual_failover`).
     O   Services start in order, dependents stop first, and an idle group has stopped completely (see `start_order`).
     K   Hooks run in a valid sequence (see `hooks`).
     G   A gate closes with its lease, and a flushed guard is rebuilt.
@@ -376,7 +376,6 @@ class InvariantChecker:
     def on_command(self, machine: SimMachine, command: Command) -> None:
         if command.verb is CommandVerb.FENCE:  # it shortens the time limit
             self._eligible_since_ns.clear()
-        self.manual_failover.on_command(machine, command)
         if self.strict is not None:
             self.strict.on_command(machine, command)
 
@@ -393,7 +392,6 @@ class InvariantChecker:
 
     def on_power_off(self, machine: SimMachine) -> None:
         self._forget_ownership(machine)
-        self.manual_failover.on_power_off(machine)
         if self.strict is not None:
             self.history.on_power_off(machine)
 

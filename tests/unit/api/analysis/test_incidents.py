@@ -338,7 +338,7 @@ def test_other_survivors_without_quorum_are_not_lost() -> None:
 def test_start_is_offered_for_the_group_whose_failover_is_manual() -> None:
     status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
     groups = [replace(status.groups[0], name=name, state="unknown", node="b") for name in ("db", "web")]
-    alarms = [*status.alarms, raised("why-takeover-delayed", "web", "a", group="web")]
+    alarms = [*status.alarms, raised("why-home-absent", "web", "a", group="web")]
     (incident,) = list_incidents(replace(status, groups=groups, alarms=alarms))
     assert incident.action.action == Action(verb="group-start", group="web")
 

@@ -84,7 +84,7 @@ EXCLUSIVE = build_cluster(3, exclusive_groups=1)
         (EXCLUSIVE, "blocked", "waits-for-fencing"),
         (with_watchdog(EXCLUSIVE), "move", "after-watchdog"),
         (with_fence_devices(EXCLUSIVE), "move", "after-fencing"),
-        (with_takeover_delay(build_cluster(3)), "blocked", "takeover-delayed"),
+        (with_takeover_delay(build_cluster(3)), "blocked", "home-absent"),
         (with_takeover_delay(build_cluster(3), 60 * SECOND), "blocked", "takeover-after-delay"),
         (with_takeover_delay(EXCLUSIVE, 60 * SECOND), "blocked", "waits-for-fencing"),
     ],

@@ -26,24 +26,23 @@ def boot_pair(takeover_ns: int = MANUAL_TAKEOVER) -> TwoNodeSim:
     return sim
 
 
-def test_manual_takeover_waits_for_a_start_command() -> None:
-    sim = boot_pair()
+@pytest.mark.parametrize(("takeover_ns", "final_owner"), [(MANUAL_TAKEOVER, 1), (300 * SECOND, 0)])
+def test_start_command_ends_the_wait(takeover_ns: int, final_owner: int) -> None:
+    sim = boot_pair(takeover_ns)
     sim.power_off(0)
-    sim.run(20)
-    assert sim.vip_owners() == () and "takeover-delayed" in sim.nodes[1].codes()
-    sim.command(1, "group-stop", "", "web")
-    sim.run(1)
+    sim.run(5)
+    assert sim.vip_owners() == ()
     plan = sim.command(1, "group-start", "", "web")
     assert (plan.refused, plan.expected) == ("", (("web", "node2"),))
     sim.until(lambda: sim.vip_owners() == (1,), seconds=2)
     sim.boot(0)
-    sim.run(10)
-    assert sim.vip_owners() == (0,), "the failback must not wait"
+    sim.run(8)
+    assert sim.vip_owners() == (final_owner,), "only a group with a delay fails back"
     assert sim.command(1, "group-start", "", "web").refused == "already-running"
 
 
 @pytest.mark.parametrize(
-    ("takeover_ns", "code"), [(MANUAL_TAKEOVER, "why-takeover-delayed"), (300 * SECOND, "why-takeover-scheduled")]
+    ("takeover_ns", "code"), [(MANUAL_TAKEOVER, "why-home-absent"), (300 * SECOND, "why-takeover-scheduled")]
 )
 def test_incident_names_the_command_that_ends_the_wait(takeover_ns: int, code: str) -> None:
     sim = boot_pair(takeover_ns)
@@ -63,13 +62,11 @@ def test_returning_owner_starts_the_waiting_group() -> None:
     sim.run(5)
     sim.boot(0)
     sim.until(lambda: sim.vip_owners() == (0,), seconds=10)
-    sim.run(1)
-    assert sim.nodes[1].engine is not None and not sim.nodes[1].engine.state.overrides.value("reserved", "web")
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("gone_s", [0, 5])
-def test_takeover_delay_keeps_running_while_the_waiting_node_is_off(gone_s: int) -> None:
+def test_delay_begins_again_when_the_waiting_node_restarts(gone_s: int) -> None:
     sim = boot_pair(30 * SECOND)  # outlasts the reboot and the initdead that follows it
     sim.power_off(0)
     lost_ns = sim.now
@@ -78,12 +75,13 @@ def test_takeover_delay_keeps_running_while_the_waiting_node_is_off(gone_s: int)
         sim.power_off(1)
         sim.run(gone_s)
         sim.boot(1)
-    sim.until(lambda: sim.vip_owners() == (1,), seconds=30)
+        lost_ns = sim.now
+    sim.until(lambda: sim.vip_owners() == (1,), seconds=33)
     assert 30 <= (sim.now - lost_ns) / SECOND <= 33
 
 
 def test_planned_moves_and_stops_do_not_wait() -> None:
-    sim = boot_pair()
+    sim = boot_pair(300 * SECOND)
     assert not sim.command(0, "standby", "node1").refused
     sim.until(lambda: sim.vip_owners() == (1,), seconds=1)
     assert not sim.command(0, "online", "node1").refused
@@ -122,7 +120,7 @@ def test_majority_waits_for_a_start_command_from_any_node() -> None:
     assert sim.owners() == ["node3"], "a planned move must not wait, although the first owner is still lost"
     stored = sim.node(3).kernel.stored.overrides
     sim.run(2)
-    assert sim.node(3).kernel.stored.overrides == stored, "the nodes must not keep rewriting the reservation"
+    assert sim.node(3).kernel.stored.overrides == stored, "the nodes must not keep rewriting the home"
 
 
 def test_majority_gives_the_waiting_group_to_its_returning_owner() -> None:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.membership import off
 from hbcore.engine.policy.admission import DEPARTURE_IN_DOUBT, find_refusal
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
+from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
 from hbcore.model.timing import PROFILES
 from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running
 from tests.support.sim.configs import DEVICE, with_fence_devices, with_takeover_delay
@@ -138,8 +138,8 @@ def miss_departure(config: ClusterConfig, *, reboots: bool) -> MajoritySim:
 @pytest.mark.parametrize("reboots", [False, True])
 @pytest.mark.parametrize(
     "config",
-    [WITH_WITNESS, THREE, replace(WITH_WITNESS, fencing=()), with_takeover_delay(WITH_WITNESS, MANUAL_TAKEOVER)],
-    ids=["witness", "server", "unfenced", "manual"],
+    [WITH_WITNESS, THREE, replace(WITH_WITNESS, fencing=()), with_takeover_delay(WITH_WITNESS, 600 * SECOND)],
+    ids=["witness", "server", "unfenced", "delayed"],
 )
 def test_voter_that_missed_the_owners_departure_needs_no_fencing(config: ClusterConfig, reboots: bool) -> None:
     sim = miss_departure(config, reboots=reboots)

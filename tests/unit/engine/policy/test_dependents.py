@@ -86,6 +86,7 @@ class Chain:
         engine = get_engine(self.standby)
         plan = engine.plan(self.standby.now, Command(verb, node, group))
         assert plan.refused == ""
+        self.checker.manual_failover.on_plan(plan)
         self.standby.send_event(CommandReceived(1, plan, Actor(0, name="root")))
         self.world.run(0.01)
         return engine.pending_commands[1]
@@ -283,12 +284,13 @@ def test_manual_failover_of_a_dependent_holds_if_its_primary_is_lost() -> None:
     sim.owner.suspend_pulse()
     changes = sim.run(20)
     sim.owner.resume_pulse()
-    assert sorted(changes + sim.run(20)) == ["+disk@node2", *STOPS]
+    changes += sim.run(20)
+    assert [change for change in changes if change.startswith("+")] == ["+disk@node2", *starts("node1")]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("topology", TOPOLOGIES)
-def test_returning_owner_does_not_send_a_manual_dependent_after_its_primary(topology: tuple[int, int]) -> None:
+def test_primary_returns_to_the_home_of_a_manual_dependent(topology: tuple[int, int]) -> None:
     sim = Chain(topology, exclusive=())
     disk, db, app = sim.config.groups
     sim.edit(replace(disk, failback=False), replace(db, takeover_delay_ns=MANUAL_TAKEOVER), app)
@@ -297,9 +299,7 @@ def test_returning_owner_does_not_send_a_manual_dependent_after_its_primary(topo
     assert sim.run() == ["+disk@node2"]
     sim.owner.can_boot = True
     sim.owner.boot()
-    assert sim.run() == []
-    assert sim.standby.run_command("group-start", "", DB) == ""
-    assert sim.run(10) == ["+db@node2", "+app@node2"]
+    assert sim.run() == ["-disk@node2", *starts("node1")]
 
 
 @pytest.mark.slow

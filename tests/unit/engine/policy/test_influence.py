@@ -8,7 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, GroupDef, Resource, ResourcePolicy
+from hbcore.model.config import (
+    MANUAL_TAKEOVER,
+    SECOND,
+    AllFail,
+    CheckDef,
+    CheckKind,
+    GroupDef,
+    Resource,
+    ResourcePolicy,
+)
 from hbcore.model.timing import PROFILES
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -210,8 +219,8 @@ def test_failed_stop_of_a_dependent_ends_in_fencing(nodes: int) -> None:
 
 
 @pytest.mark.system
-def test_failed_stop_of_a_dependent_spares_a_primary_with_delayed_failover() -> None:
-    sim = ColocatedGroups(2, 0, {DB: {"takeover_delay_ns": 600 * SECOND}}, fencing=True)
+def test_failed_stop_of_a_dependent_spares_a_primary_with_manual_failover() -> None:
+    sim = ColocatedGroups(2, 0, {DB: {"takeover_delay_ns": MANUAL_TAKEOVER}}, fencing=True)
     sim.set_behavior(AgentBehavior(failing=frozenset({"start", "stop"})), "node1")
     assert sim.run(30) == ("node1", "")
     assert sim.visited == ["node1"]

@@ -1,0 +1,233 @@
+"""Keep a group with `failover: manual` on its *home*, the only node that may run it (docs/decisions/0065).
+
+The home is an override, and acts like a mandatory location constraint in Pacemaker. Only an operator's command replaces
+it (`hbcore.engine.operator.planner`). The engine gives a group its first home, and removes one that has become void.
+
+A node that was away may have missed a command. It therefore starts the group only after comparing its overrides with
+those of a majority. The home grants no ownership: a start needs the usual proof that the group has stopped elsewhere.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable
+
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.operator.overrides import HOME_OVERRIDE
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.model.heartbeat import GroupReport, GroupRunState
+from hbcore.model.override import Override
+
+# -- Where a group may run ---------------------------------------------------------------------------------------------
+
+
+def is_bound(state: EngineState, group: Group) -> bool:
+    """True if the group may run only on its home."""
+    return group.definition.has_manual_failover and group.name not in state.unbound_groups
+
+
+def assume_unbound(state: EngineState, groups: Iterable[str]) -> EngineState:
+    """Return a state for a preview in which `groups` may leave their homes. It shares all else: do not step it."""
+    return dataclasses.replace(state, unbound_groups=tuple(groups))
+
+
+def find_home(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the home of a group with manual failover, even if it is not stored yet; "" if it has none."""
+    if stored := state.overrides.value(HOME_OVERRIDE, group.name):
+        return stored
+    if maintenance := state.maintenance_of(group.name):
+        return maintenance.owner if _get_override(state, group) is None else ""
+    if running := _find_running_node(state, group, now_ns):
+        return running
+    return _choose_first_home(state, group, now_ns) if is_new(state, group) else ""
+
+
+def _choose_first_home(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node of a new group's primary, or one on which all of the group already runs, or its preferred one."""
+    if group.definition.runs_with:
+        return _choose_first_home(state, state.groups[group.definition.runs_with[0]], now_ns)
+    run_states = state.live_run_states(group, now_ns)
+    adoptable = (node for node in state.rank_nodes(group) if run_states.get(node) is GroupRunState.STARTED)
+    return next(adoptable, state.failback_node(group))
+
+
+def is_new(state: EngineState, group: Group) -> bool:
+    """True if a group with manual failover has had neither a home nor an owner."""
+    return is_bound(state, group) and _get_override(state, group) is None and state.next_epoch(group) == 1
+
+
+def permits(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if `node` is the group's home, or the group needs none."""
+    return not is_bound(state, group) or find_home(state, group, now_ns) == node
+
+
+def is_elsewhere(state: EngineState, group: Group, node: str) -> bool:
+    """True if the group has a stored home, and that is not `node`."""
+    return is_bound(state, group) and state.overrides.value(HOME_OVERRIDE, group.name) not in ("", node)
+
+
+def must_stop(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if whatever runs of the group here has to stop. That of a new group may yet make this node its home."""
+    return not permits(state, group, state.node_name, now_ns) and not is_new(state, group)
+
+
+def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> str:
+    """Return the code of the reason why the group's home keeps it from running on `node`, or ""."""
+    if not is_bound(state, group):
+        return ""
+    home = find_home(state, group, now_ns)
+    if not home:
+        return Blocker.NO_HOME
+    if home != node:
+        return Blocker.HOME_ABSENT if _is_absent(state, group, home, now_ns) else Blocker.NOT_HOME
+    if node != state.node_name or state.uses_majority or state.peer.is_in_contact(now_ns):
+        return ""  # a comparison is imminent, or quorum is missing too
+    return "" if group.lifecycle.is_managed or _is_confirmed(state, group) else Blocker.HOME_UNCONFIRMED
+
+
+def _get_override(state: EngineState, group: Group) -> Override | None:
+    return state.overrides.get(HOME_OVERRIDE, group.name)
+
+
+def _find_running_node(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the live node on which the cluster has started the group, or "". A stray copy does not count."""
+    if group.lifecycle.is_managed:
+        return state.node_name
+    live = state.live_peers(now_ns)
+    reports = state.peer_reports(group).items()
+    return next((node for node, one in reports if node in live and one.state in ACTIVE_STATES and not one.stray), "")
+
+
+def _is_absent(state: EngineState, group: Group, home: str, now_ns: int) -> bool:
+    """True if `home` is a peer that has left, is lost, or has stopped the group because it receives nothing."""
+    peer = state.peers.get(home)
+    if peer is None or _find_running_node(state, group, now_ns) == home:
+        return False
+    return peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) or peer.is_persistently_one_way(now_ns)
+
+
+# -- Storing the home --------------------------------------------------------------------------------------------------
+
+
+def update(state: EngineState, group: Group, now_ns: int) -> None:
+    """Store a first home, remove a void one, and record whether the other node of a pair has the same."""
+    stored = state.overrides.value(HOME_OVERRIDE, group.name)
+    runs_here = group.is_owner and group.lifecycle.is_managed
+    if not group.definition.has_manual_failover:
+        if runs_here:  # any other node may merely lack the version that has made the failover manual
+            _withdraw(state, group, now_ns)
+        return
+    if not state.has_compared_homes:
+        _decline_inherited_homes(state, now_ns)
+    is_agreed = 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
+    state.has_compared_homes |= is_agreed
+    if stored and stored not in state.config.nodes:
+        _withdraw(state, group, now_ns)
+    elif not stored and (runs_here or (is_agreed and _is_first_home_due(state, group, now_ns))):
+        _store_first_home(state, group, now_ns)
+    if is_agreed or runs_here:
+        confirm(state, group)
+
+
+def _decline_inherited_homes(state: EngineState, now_ns: int) -> None:
+    """Remove the homes that name this node and predate its stored state. It was rebuilt, and may lack the data."""
+    for group in state.groups.values():
+        names_this_node = state.overrides.value(HOME_OVERRIDE, group.name) == state.node_name
+        if names_this_node and not group.lifecycle.is_managed and not _is_confirmed(state, group):
+            _withdraw(state, group, now_ns)
+
+
+def _is_first_home_due(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group is to get this node as its home, because it is in maintenance here or is new."""
+    if find_home(state, group, now_ns) != state.node_name:
+        return False
+    if group.frozen:
+        return True
+    if any(state.running_node(name, now_ns) != state.node_name for name in group.definition.runs_with):
+        return False
+    run_states = state.live_run_states(group, now_ns)
+    probing = {node for node, run_state in run_states.items() if run_state is GroupRunState.UNKNOWN}
+    return is_new(state, group) and probing.issubset(state.blocked_nodes(group))
+
+
+def _store_first_home(state: EngineState, group: Group, now_ns: int) -> None:
+    """Make this node the home, with the lowest version, so that any command which it has missed outranks that."""
+    removed = _get_override(state, group)
+    version = removed.version + 1 if removed else 1
+    node = state.node_name
+    state.overrides.merge([Override(HOME_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
+
+
+def _withdraw(state: EngineState, group: Group, now_ns: int) -> None:
+    state.overrides.withdraw(HOME_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def follow_moved_instance(state: EngineState, group: Group, now_ns: int) -> None:
+    """Make this node the home if an administrator has moved the whole group here during its maintenance."""
+    if group.lifecycle.fully_running and not permits(state, group, state.node_name, now_ns):
+        state.overrides.put(HOME_OVERRIDE, group.name, state.node_name, now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def note_state_write(state: EngineState) -> None:
+    """Record that the latest state write contains the current homes."""
+    for group in state.groups.values():
+        override = _get_override(state, group)
+        if override != group.written_home:
+            group.written_home = override
+            group.home_seq = state.persist_seq
+
+
+def is_unsaved(state: EngineState, group: Group) -> bool:
+    """True if the latest change of the group's home is not on this node's disk yet."""
+    return _get_override(state, group) != group.written_home or group.home_seq > state.durable_seq
+
+
+# -- Comparing with the other nodes ------------------------------------------------------------------------------------
+
+
+def is_settled(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node's copy of the home is current and durable, as a start requires, or the group needs none.
+
+    With voting, a majority must have it on disk. In a pair, one disk suffices, because each start compares both.
+    """
+    if not is_bound(state, group) or group.lifecycle.is_managed:
+        return True
+    if not state.overrides.value(HOME_OVERRIDE, group.name) or is_unsaved(state, group):
+        return False
+    if not state.uses_majority:
+        return _is_confirmed(state, group) and state.has_same_overrides(now_ns)
+    copies = sum(not report.home_unsaved for report in _list_agreeing_reports(state, group, now_ns))
+    return 1 + copies >= state.majority
+
+
+def confirm(state: EngineState, group: Group) -> None:
+    """Let this node of a pair rely on the present home without its peer, until `revoke_confirmation`."""
+    if override := _get_override(state, group):
+        state.confirmed_homes[_get_identity(state, group)] = override.version
+
+
+def revoke_confirmation(state: EngineState, group: Group) -> None:
+    """Require a new comparison. Without the ownership, this node would not notice a failover to its peer."""
+    state.confirmed_homes.pop(_get_identity(state, group), None)
+
+
+def _is_confirmed(state: EngineState, group: Group) -> bool:
+    override = _get_override(state, group)
+    return override is not None and override.version == state.confirmed_homes.get(_get_identity(state, group))
+
+
+def _get_identity(state: EngineState, group: Group) -> str:
+    return state.overrides.identities.get(group.name, "")
+
+
+def _list_agreeing_reports(state: EngineState, group: Group, now_ns: int) -> list[GroupReport]:
+    """Return the reports of the peers that have had exactly this node's overrides within the last lease time."""
+    return [
+        report
+        for peer in state.peers.values()
+        if now_ns - peer.report_as_of_ns < state.lease.lease_ns
+        and peer.report.overrides_digest == state.overrides.digest()
+        and (report := peer.group_report(group.wire_id)) is not None
+    ]

@@ -1,0 +1,225 @@
+"""What gives a group with manual failover its home, and what changes that. Every run also checks invariant M."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.engine.engine import Engine
+from hbcore.engine.operator import planner
+from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
+from hbcore.model.effects import StoredState
+from tests.support.daemon.incidents import check_incidents
+from tests.support.engine.majority import MajoritySim, boot
+from tests.support.engine.state_cache import cached_state
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.configs import build_cluster, with_ping_node, with_takeover_delay
+
+WEB = "httpd0"
+APP = "httpd1"
+TIMING = Timing(250 * MS, 600 * MS, SECOND, 2 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
+both_modes = pytest.mark.parametrize("nodes", [2, 3], ids=["pair", "witness"])
+
+
+def build_config(nodes: int, delay_ns: int = MANUAL_TAKEOVER, groups: int = 1) -> ClusterConfig:
+    config = with_ping_node(build_cluster(nodes, groups, witnesses=nodes - 2))
+    return replace(with_takeover_delay(config, delay_ns), timing=TIMING)
+
+
+@cached_state
+def start_on_node2(nodes: int, delay_ns: int = MANUAL_TAKEOVER) -> MajoritySim:
+    """Return a cluster whose group has been moved away from node1, which it prefers."""
+    sim = MajoritySim(build_config(nodes, delay_ns))
+    sim.run(1)
+    assert sim.owners() == ["node1"]
+    command(sim, 1, "group-move", "node2")
+    assert sim.owners() == ["node2"]
+    return sim
+
+
+def command(sim: MajoritySim, number: int, verb: str, node: str = "", group: str = WEB) -> None:
+    assert sim.node(number).run_command(verb, node, group) == ""
+    sim.run(3)
+
+
+def get_engine(sim: MajoritySim, number: int) -> Engine:
+    engine = sim.node(number).engine
+    assert engine is not None
+    return engine
+
+
+def assert_waits(sim: MajoritySim, number: int, code: str) -> None:
+    """Check that the group is down, and that the node gives this reason and raises it as an alarm."""
+    status = build_status(get_engine(sim, number), StatusInputs(), sim.node(number).now)
+    check_incidents(status)
+    assert sim.owners() == []
+    assert code in [reason.code for reason in status.groups[0].reasons]
+    assert code in [alarm.code for alarm in status.alarms]
+
+
+def set_failover(sim: MajoritySim, delay_ns: int) -> None:
+    for machine in sim.world.machines:
+        assert machine.load_config(with_takeover_delay(sim.world.config, delay_ns))
+    sim.run(1)
+
+
+@both_modes
+def test_shutdown_unpin_stop_and_start_keep_the_home(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    command(sim, 1, "group-unpin")
+    assert get_engine(sim, 2).plan(sim.node(2).now, Command(CommandVerb.SHUTDOWN)).refused == "needs-explicit-move"
+    sim.node(2).request_shutdown()
+    sim.run(2)
+    command(sim, 1, "group-stop")
+    command(sim, 1, "group-start")
+    assert_waits(sim, 1, "why-home-absent")
+    sim.node(2).power_off()
+    boot(sim, 2)
+    sim.run(4)
+    assert sim.owners() == ["node2"]
+
+
+@both_modes
+def test_failure_and_standby_of_a_failed_home_move_nothing(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    sim.node(2).agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    command(sim, 1, "group-restart")
+    command(sim, 1, "standby", "node2", "")
+    assert sim.owners() == []
+    command(sim, 1, "takeover", "node1", "")
+    assert sim.owners() == ["node1"]
+
+
+@both_modes
+def test_rebuilt_home_needs_a_command_that_names_a_node(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    sim.world.enabled_services |= sim.node(2).kernel.services  # as after the installation of a package
+    sim.node(2).power_off()
+    sim.node(2).kernel.stored = StoredState()
+    boot(sim, 2)
+    sim.run(5)
+    for number in range(1, nodes + 1):
+        assert_waits(sim, number, "why-no-home")
+    assert not sim.node(2).kernel.services
+    assert sim.node(1).run_command("group-start", "", WEB) == "why-no-home"
+    command(sim, 1, "group-move", "node2")
+    assert sim.owners() == ["node2"]
+
+
+@pytest.mark.parametrize("verb", ["group-start", "takeover"])
+def test_home_of_a_pair_that_boots_alone_needs_a_command(verb: str) -> None:
+    sim = start_on_node2(2)
+    sim.node(2).power_off()
+    sim.run(2)
+    command(sim, 1, verb)
+    assert sim.owners() == ["node1"]
+    sim.node(1).power_off()
+    boot(sim, 2)
+    sim.run(6)
+    assert_waits(sim, 2, "why-home-unconfirmed")
+    command(sim, 2, verb)
+    boot(sim, 1)
+    sim.run(3)
+    assert sim.owners() == ["node2"], "the later command wins"
+
+
+def test_home_of_a_pair_that_was_cut_off_does_not_resume_alone() -> None:
+    sim = start_on_node2(2)
+    sim.world.network.interface_faults[1, "eth0"] = "silent"
+    sim.run(5)
+    command(sim, 1, "group-start")
+    sim.node(1).power_off()
+    sim.world.network.heal()
+    sim.run(6)
+    assert_waits(sim, 2, "why-home-unconfirmed")
+
+
+def test_serving_home_of_a_pair_restarts_the_group_without_its_peer() -> None:
+    sim = start_on_node2(2)
+    sim.node(1).power_off()
+    sim.run(4)
+    sim.node(2).kill_daemon()
+    sim.run(3)
+    command(sim, 2, "group-stop")
+    command(sim, 2, "group-start")
+    assert sim.owners() == ["node2"]
+
+
+@both_modes
+def test_stopped_group_that_becomes_manual_again_has_no_home(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    set_failover(sim, 0)
+    command(sim, 1, "group-move", "node1")
+    command(sim, 1, "group-stop")
+    proposed = ProposedGroups(build_config(nodes).groups, True, {WEB: WEB})
+    assert [step.code for step in forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)] == ["no-home"]
+    set_failover(sim, MANUAL_TAKEOVER)
+    command(sim, 1, "group-start")
+    assert_waits(sim, 1, "why-no-home")
+
+
+def test_edit_that_stops_a_group_cannot_also_make_its_failover_manual() -> None:
+    sim = start_on_node2(2, 0)
+    proposed = ProposedGroups((replace(build_config(2).groups[0], exclusive=True),), True, {WEB: WEB})
+    with pytest.raises(planner.CommandRefusedError, match="change-needs-home"):
+        forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
+
+
+@both_modes
+def test_standby_can_be_undone_but_a_failover_cannot(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    node = sim.node(1)
+    engine = get_engine(sim, 1)
+    changes = planner.record_changes(
+        engine.state, engine.plan(node.now, Command(CommandVerb.STANDBY, "node2")), node.now
+    )
+    command(sim, 1, "standby", "node2", "")
+    assert sim.owners() == ["node1"]
+    assert node.daemon is not None
+    assert node.daemon.run_command(Command(CommandVerb.UNDO, restore=changes)) == ""
+    sim.run(3)
+    assert sim.owners() == ["node2"]
+    sim.node(2).power_off()
+    sim.run(2)
+    failover = engine.plan(node.now, Command(CommandVerb.START, group=WEB))
+    assert failover.expected == ((WEB, "node1"),)
+    assert planner.record_changes(engine.state, failover, node.now) == ()
+
+
+@both_modes
+def test_dependent_follows_a_command_but_not_a_failover_of_its_primary(nodes: int) -> None:
+    config = build_config(nodes, groups=2)
+    web, app = config.groups
+    sim = MajoritySim(replace(config, groups=(replace(web, takeover_delay_ns=0), replace(app, runs_with=(WEB,)))))
+    sim.run(2)
+    assert (app.prefer[0], sim.owners(APP)) == ("node2", ["node1"])
+    command(sim, 1, "group-move", "node2")
+    command(sim, 1, "group-unpin")
+    assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
+    sim.node(2).power_off()
+    sim.run(4)
+    assert (sim.owners(), sim.owners(APP)) == (["node1"], [])
+    boot(sim, 2)
+    sim.run(9)
+    assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
+
+
+@both_modes
+@pytest.mark.parametrize(("is_complete", "expected"), [(True, "node2"), (False, "node1")])
+def test_new_group_takes_a_node_only_if_all_of_it_runs_there(nodes: int, is_complete: bool, expected: str) -> None:
+    config = build_config(nodes)
+    (group,) = config.groups
+    resources = group.resources[1:] if is_complete else group.resources
+    config = replace(config, groups=(replace(group, resources=resources, exclusive=True),))
+
+    def prepare(sim: MajoritySim) -> None:
+        sim.node(2).kernel.services.add((WEB, "httpd"))
+        sim.node(2).agents[WEB, "httpd"] = AgentBehavior(status_ns=SECOND)
+
+    sim = MajoritySim(config, prepare)
+    sim.run(6)
+    assert [machine.name for machine in sim.world.machines if machine.kernel.services] == [expected]
