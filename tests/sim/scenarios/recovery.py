@@ -12,7 +12,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
-from hbcore.engine.policy.influence import find_primary
+from hbcore.engine.policy.influence import find_primary, is_avoided
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
 from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
@@ -180,7 +180,7 @@ def stop_abandoned_services(world: SimWorld) -> None:
 
 
 def approve_takeovers(world: SimWorld) -> None:
-    """Give another home to each group with manual failover that is down and cannot start on its present one."""
+    """Give another home to each group with manual failover if it, or a dependent, cannot run on its present one."""
     for machine in world.machines:
         for group in list(machine.engine.state.groups.values()) if machine.engine else ():
             if group.definition.has_manual_failover and _is_stranded(machine, group):
@@ -195,7 +195,11 @@ def _is_stranded(machine: SimMachine, group: Group) -> bool:
     if home.find_blocker(state, group, machine.name, machine.now) in APPROVAL_BLOCKERS:
         return True
     node = home.find_home(state, group, machine.now)
-    return node in state.peers and bool(eligibility.find_move_blocker(state, node, group, machine.now, [Blocker.AFTER]))
+    if node not in state.peers:
+        return False
+    if is_avoided(state, group, node, node):
+        return True
+    return bool(eligibility.find_move_blocker(state, node, group, machine.now, [Blocker.AFTER]))
 
 
 def _fetch(machine: SimMachine, group: Group) -> None:
