@@ -121,13 +121,13 @@ def update(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if not state.has_compared_homes:
         _decline_inherited_homes(state, now_ns)
-    is_agreed = 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
+    is_agreed = _is_agreed(state, group, now_ns)
     state.has_compared_homes |= is_agreed
     if stored and stored not in state.config.nodes:
         _withdraw(state, group, now_ns)
     elif not stored and (runs_here or (is_agreed and _is_first_home_due(state, group, now_ns))):
         _store_first_home(state, group, now_ns)
-    if is_agreed or runs_here:
+    if runs_here or (is_agreed and group.is_owner):  # a peer that owns the group can fail over without fencing
         confirm(state, group)
 
 
@@ -197,7 +197,8 @@ def is_settled(state: EngineState, group: Group, now_ns: int) -> bool:
     if not state.overrides.value(HOME_OVERRIDE, group.name) or is_unsaved(state, group):
         return False
     if not state.uses_majority:
-        return _is_confirmed(state, group) and state.has_same_overrides(now_ns)
+        is_current = _is_confirmed(state, group) or _is_agreed(state, group, now_ns)
+        return is_current and state.has_same_overrides(now_ns)
     copies = sum(not report.home_unsaved for report in _list_agreeing_reports(state, group, now_ns))
     return 1 + copies >= state.majority
 
@@ -220,6 +221,11 @@ def _is_confirmed(state: EngineState, group: Group) -> bool:
 
 def _get_identity(state: EngineState, group: Group) -> str:
     return state.overrides.identities.get(group.name, "")
+
+
+def _is_agreed(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a majority, which in a pair is both nodes, has this node's overrides."""
+    return 1 + len(_list_agreeing_reports(state, group, now_ns)) >= state.majority
 
 
 def _list_agreeing_reports(state: EngineState, group: Group, now_ns: int) -> list[GroupReport]:

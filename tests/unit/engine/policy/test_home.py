@@ -223,3 +223,30 @@ def test_new_group_takes_a_node_only_if_all_of_it_runs_there(nodes: int, is_comp
     sim = MajoritySim(config, prepare)
     sim.run(6)
     assert [machine.name for machine in sim.world.machines if machine.kernel.services] == [expected]
+
+
+def fail_on_node2() -> MajoritySim:
+    """Return a pair whose home has released the group after a failed start, and could start it again."""
+    sim = start_on_node2(2)
+    sim.node(2).agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    command(sim, 1, "group-restart")
+    sim.node(2).agents.clear()
+    return sim
+
+
+def test_failed_home_of_a_pair_that_missed_a_failover_does_not_retry_alone() -> None:
+    sim = fail_on_node2()
+    sim.partition(1)
+    sim.run(2)
+    command(sim, 1, "group-start")
+    sim.node(1).power_off()
+    command(sim, 2, CommandVerb.CLEANUP)
+    assert_waits(sim, 2, "why-home-unconfirmed")
+
+
+def test_failed_home_of_a_pair_retries_after_its_peer_has_shut_down() -> None:
+    sim = fail_on_node2()
+    sim.node(1).request_shutdown()
+    sim.run(3)
+    command(sim, 2, CommandVerb.CLEANUP)
+    assert sim.owners() == ["node2"]
