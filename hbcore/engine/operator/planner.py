@@ -460,9 +460,16 @@ def _add_homes(state: EngineState, plan: CommandPlan, destinations: Mapping[str,
         for group in (primary, *influence.list_dependents(state, primary)):
             if group.definition.has_manual_failover and group.name in state.unbound_groups:
                 homes[group.name] = node
-    steps = (_build_home_step(name, node) for name, node in homes.items())
-    overrides = ((HOME_OVERRIDE, name, node, 0) for name, node in homes.items())
-    return replace(plan, steps=(*plan.steps, *steps), overrides=(*plan.overrides, *overrides))
+    steps = list(plan.steps)
+    overrides = list(plan.overrides)
+    repinned = {subject for kind, subject, _, _ in plan.overrides if kind == pins.PIN_OVERRIDE}
+    for name, node in homes.items():
+        steps.append(_build_home_step(name, node))
+        overrides.append((HOME_OVERRIDE, name, node, 0))
+        if name not in repinned and state.pinned_node(name) not in ("", node):  # the group would never return there
+            steps.append(_build_pin_step(name, "", state.pinned_node(name), 0))
+            overrides.append((pins.PIN_OVERRIDE, name, "", 0))
+    return replace(plan, steps=tuple(steps), overrides=tuple(overrides))
 
 
 def _build_home_step(group: str, node: str) -> PlanStep:

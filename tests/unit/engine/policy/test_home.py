@@ -250,3 +250,11 @@ def test_failed_home_of_a_pair_retries_after_its_peer_has_shut_down() -> None:
     sim.run(3)
     command(sim, 2, CommandVerb.CLEANUP)
     assert sim.owners() == ["node2"]
+
+
+def test_failover_removes_the_pin_to_the_former_home() -> None:
+    sim = start_on_node2(2)
+    sim.node(2).power_off()
+    sim.run(2)
+    command(sim, 1, "group-move", "node1")
+    assert get_engine(sim, 1).state.pinned_node(WEB) == ""
