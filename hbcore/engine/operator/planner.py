@@ -513,6 +513,8 @@ def _require_moves(state: EngineState, steps: list[PlanStep], node: str) -> None
         if step.kind == "blocked" and state.maintenance_of(step.subject) is not None:
             raise CommandRefusedError("group-in-maintenance", group=step.subject)
         if step.code == Blocker.NOT_HOME:
+            if state.groups[step.subject].definition.runs_with:  # `group move` would be refused
+                raise CommandRefusedError("needs-standby", group=step.subject, node=node)
             raise CommandRefusedError("needs-explicit-move", group=step.subject, node=node, other=step.to)
         if step.kind == "blocked":
             raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, reason=step.code)

@@ -543,6 +543,8 @@ MESSAGES: dict[str, str] = {
     "no-two-way-heartbeat": "cannot send the command to {node}: no two-way heartbeat",
     "needs-explicit-move": "{group} has manual failover, and would stay on {node}. First run `hbctl group move "
     "{group} {other}` or `hbctl group stop {group}`",
+    "needs-standby": "{group} has manual failover, and would stay on {node}. Run `hbctl standby {node}` while it is "
+    "serving, or `hbctl group stop {group}`",
     "no-other-node": "cannot move {group} to {other}: {reason}. To stop it: `hbctl group stop {group}`",
     "nothing-to-move": "{node} has no groups to hand over (scope: {scope})",
     "nothing-to-take-over": "nothing to take over: the groups are already on {node}",

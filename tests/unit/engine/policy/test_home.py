@@ -197,6 +197,8 @@ def test_dependent_follows_a_command_but_not_a_failover_of_its_primary(nodes: in
     sim = MajoritySim(replace(config, groups=(replace(web, takeover_delay_ns=0), replace(app, runs_with=(WEB,)))))
     sim.run(2)
     assert (app.prefer[0], sim.owners(APP)) == ("node2", ["node1"])
+    for verb, refusal in ((CommandVerb.SHUTDOWN, "needs-standby"), (CommandVerb.STANDBY, "")):
+        assert get_engine(sim, 1).plan(sim.node(1).now, Command(verb)).refused == refusal
     command(sim, 1, "group-move", "node2")
     command(sim, 1, "group-unpin")
     assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
