@@ -856,6 +856,8 @@ def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, st
         return PlanStep("start", group.name, holder)  # it has missed the stop, and may still run the group
     if home.is_bound(state, group):
         holder = home.find_home(state, group, now_ns)
+        if state.is_standby(holder):
+            return PlanStep("blocked", group.name, holder, code="target-standby", args=(("node", holder),))
     # A blocker that the command cannot foresee the end of, such as a failed stop, leaves the group without a target.
     step = PlanStep("start", group.name, targets[group.name] or holder or state.failback_node(group))
     if not targets[group.name] and any(constraints.find_blockers(group.configured, step.node, targets.__getitem__)):

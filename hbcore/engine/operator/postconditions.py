@@ -250,6 +250,8 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
     candidates = [node for node in candidates if home.permits(state, group, node, now_ns)]
     if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
         yield _unmet(f"why-{blocker}", final=True, group=group.name, home=home.find_home(state, group, now_ns))
+    elif home.is_bound(state, group) and state.is_standby(home_node := home.find_home(state, group, now_ns)):
+        yield _unmet("why-target-standby", final=True, node=home_node)
     elif candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
         yield from (_unmet("start-failed-on-node", final=True, group=group.name, node=node) for node in candidates)
     elif health.is_barred_everywhere(state, group, now_ns):

@@ -260,3 +260,13 @@ def test_failover_removes_the_pin_to_the_former_home() -> None:
     sim.run(2)
     command(sim, 1, "group-move", "node1")
     assert get_engine(sim, 1).state.pinned_node(WEB) == ""
+
+
+def test_start_fails_at_once_while_the_home_is_in_standby() -> None:
+    sim = start_on_node2(2)
+    command(sim, 1, "group-stop")
+    command(sim, 1, "standby", "node2", "")
+    command(sim, 1, "group-start")
+    *_, start = get_engine(sim, 1).pending_commands.values()
+    assert [step.kind for step in start.plan.steps] == ["blocked"]
+    assert start.failed_ns
