@@ -18,7 +18,7 @@ CODE_POSITIONS = {"alarm": 0, "make_alarm": 0, "_make_problem": 1}
 
 
 def test_every_alarm_in_the_source_is_defined() -> None:
-    codes = {maintenance.UNACCOUNTED, maintenance.DUPLICATE, maintenance.PROBING}
+    codes = {maintenance.UNACCOUNTED, maintenance.DUPLICATE, maintenance.PROBING, maintenance.PARTLY_MOVED}
     for path in (ROOT / "hbcore").rglob("*.py"):
         source = path.read_text(encoding="utf-8")
         if path.name != "alarms.py" and path.parent.name != "schema":

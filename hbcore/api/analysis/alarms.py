@@ -345,6 +345,7 @@ ALARMS: dict[str, AlarmKind] = {
     "pcmk-why-orphan":              AlarmKind("no-failover", "warning", "", None),
     # Maintenance. Those without a delay are as planned.
     "maintenance-duplicate":        AlarmKind("split-brain", "warning", "group", LATER),
+    "maintenance-partly-moved":     AlarmKind("maintenance-stuck", "warning", "group", LATER),
     "maintenance-unaccounted":      AlarmKind("maintenance-stuck", "warning", "group", LATER),
     "maintenance-probing":          AlarmKind("maintenance-stuck", "warning", "group", LATER),
     "maintenance-adopting":         AlarmKind("maintenance-stuck", "warning", "group", LATER),

@@ -17,7 +17,7 @@ from hbcore.engine.operator.overrides import (
     MaintenanceOverride,
     encode_maintenance,
 )
-from hbcore.engine.policy import dependents, maintenance
+from hbcore.engine.policy import dependents, home, maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.heartbeat import GroupRunState
@@ -80,10 +80,13 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         if state.is_in_maintenance(current.owner) and current.owner not in _select_nodes(state, command):
             return _refuse(command, "maintenance-of-node", group=group.name, node=current.owner)
         code, nodes = maintenance.find_exit_obstacle(state, group, now_ns)
-        if code in (maintenance.DUPLICATE, maintenance.UNACCOUNTED):
+        if code in (maintenance.DUPLICATE, maintenance.UNACCOUNTED, maintenance.PARTLY_MOVED):
             warnings.append((code, (("group", group.name), ("nodes", ", ".join(nodes)))))
         owner = _find_owner(state, group, now_ns)
         steps.append(PlanStep("override", group.name, owner, code="plan-maintenance-off"))
+        is_adoptable = not code and bool(maintenance.find_instances(state, group, now_ns))
+        if is_adoptable and not home.permits(state, group, owner, now_ns):
+            steps.append(PlanStep("override", group.name, owner, code="plan-new-home", args=(("node", owner),)))
         overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
     for name in _select_unknown_groups(state, command):
         if unknown := state.maintenance_of(name):

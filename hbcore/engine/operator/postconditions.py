@@ -352,7 +352,7 @@ def _check_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> I
             # Until every live node has probed, a report of a running instance may be outdated.
             states = _current_states(state, group, now_ns)
             is_probed = GroupRunState.UNKNOWN not in states.values()
-            final = is_probed and group.frozen and code == maintenance.DUPLICATE
+            final = is_probed and group.frozen and code in (maintenance.DUPLICATE, maintenance.PARTLY_MOVED)
             yield _unmet(code or "maintenance-adopting", final=final, group=group.name, nodes=", ".join(nodes))
 
 

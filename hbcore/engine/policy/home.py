@@ -166,7 +166,7 @@ def _withdraw(state: EngineState, group: Group, now_ns: int) -> None:
 
 def follow_moved_instance(state: EngineState, group: Group, now_ns: int) -> None:
     """Make this node the home if an administrator has moved the whole group here during its maintenance."""
-    if group.lifecycle.fully_running and not permits(state, group, state.node_name, now_ns):
+    if not permits(state, group, state.node_name, now_ns):
         state.overrides.put(HOME_OVERRIDE, group.name, state.node_name, now_s=state.unix_s(now_ns), by=state.node_name)
 
 

@@ -28,6 +28,7 @@ from hbcore.model.heartbeat import GroupRunState, compute_group_id
 ADOPTED = "maintenance"  # `Ownership.acquired_by` of an instance that was adopted at the end of maintenance
 SETTLED_PHASES = (GroupPhase.FOUND, GroupPhase.RUNNING)
 UNACCOUNTED, DUPLICATE, PROBING = "maintenance-unaccounted", "maintenance-duplicate", "maintenance-probing"
+PARTLY_MOVED = "maintenance-partly-moved"
 
 
 def update(state: EngineState, group: Group, policy: OwnershipPolicy, now_ns: int) -> bool:
@@ -150,7 +151,22 @@ def find_exit_obstacle(state: EngineState, group: Group, now_ns: int) -> tuple[s
             report is not None and (not report.frozen or report.state is GroupRunState.UNKNOWN)
         ):
             probing.append(peer.name)
-    return (PROBING, probing) if probing else (UNACCOUNTED, silent) if silent else ("", [])
+    if probing:
+        return PROBING, probing
+    if silent:
+        return UNACCOUNTED, silent
+    if instances and _is_partly_moved(state, group, instances[0], now_ns):
+        return PARTLY_MOVED, instances
+    return "", []
+
+
+def _is_partly_moved(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if only a part of a group with manual failover runs on `node`, which is not its home.
+
+    That may be a database with the latest writes, or a stale one that started at boot. Only the administrator knows.
+    """
+    is_complete = state.live_run_states(group, now_ns)[node] is GroupRunState.STARTED
+    return not is_complete and not home.permits(state, group, node, now_ns)
 
 
 def find_unknown_group_obstacle(state: EngineState, name: str, now_ns: int) -> tuple[str, list[str]]:

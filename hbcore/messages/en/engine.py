@@ -351,6 +351,7 @@ MESSAGES: dict[str, str] = {
     "maintenance-pending": "maintenance of {group} is not in effect yet: waiting for {nodes} to store it",
     "maintenance-duplicate": "{group} stays in maintenance: its resources are running on {nodes}. It is adopted once "
     "they run on only one node",
+    "maintenance-partly-moved": "{group} stays in maintenance: a part of it runs on {nodes}, which is not its home",
     "maintenance-unaccounted": "{group} stays in maintenance: it may be running on {nodes}, which cannot be reached",
     "maintenance-probing": "{group} stays in maintenance: its state on {nodes} is not known yet",
     "maintenance-adopting": "{group} is leaving maintenance; that needs quorum and a working state disk, and a "

@@ -129,6 +129,8 @@ MESSAGES: dict[str, str] = {
     "remedy-alarm-start-slow": "Its log shows whether it is recovering from a crash, and `hbctl group show {group}` "
     "whether a check fails. To interrupt the start, run `hbctl group stop {group}`",
     # Maintenance
+    "remedy-maintenance-partly-moved": "If {nodes} has the latest data, start the rest there, including any virtual "
+    "IP. Otherwise stop that part",
     "remedy-maintenance-unaccounted": "Start hbcored on {nodes}, or run `hbctl fence confirm NODE` if the machine is "
     "off",
     "remedy-maintenance-probing": "If that lasts, check the status action of its resources with `hbctl resource logs`",

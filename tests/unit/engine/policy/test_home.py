@@ -270,3 +270,26 @@ def test_start_fails_at_once_while_the_home_is_in_standby() -> None:
     *_, start = get_engine(sim, 1).pending_commands.values()
     assert [step.kind for step in start.plan.steps] == ["blocked"]
     assert start.failed_ns
+
+
+@both_modes
+def test_maintenance_lasts_while_only_a_part_has_left_the_home(nodes: int) -> None:
+    config = build_config(nodes)
+    (group,) = config.groups
+    service = group.resources[1]
+    resources = (service, replace(service, name="proxy"))
+    sim = MajoritySim(replace(config, groups=(replace(group, resources=resources, exclusive=True),)))
+    command(sim, 1, "maintenance-on")
+    sim.node(1).kernel.services.clear()
+    sim.node(2).kernel.services.add((WEB, "httpd"))
+    command(sim, 1, "maintenance-off")
+    assert (sim.node(1).kernel.services, sim.node(2).kernel.services) == (set(), {(WEB, "httpd")})
+    sim.node(2).kernel.services.add((WEB, "proxy"))
+    command(sim, 1, "maintenance-on")
+    sim.run(8)  # until the next monitor
+    command(sim, 1, "maintenance-off")
+    engine = get_engine(sim, 1)
+    *_, ending = engine.pending_commands.values()
+    assert ending.plan.steps[-1].code == "plan-new-home"
+    assert engine.state.maintenance_of(WEB) is None
+    assert sim.owners() == ["node2"]
