@@ -11,14 +11,14 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator import planner, undo
-from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
+from hbcore.engine.operator.overrides import GROUP_KINDS, HOME_OVERRIDE, OverrideSet
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
 from hbcore.model.omission import derive_omissions
 from hbcore.model.override import Override
-from hbcore.model.undo import StateChange
+from hbcore.model.undo import Setting, SettingKind, StateChange
 from hbcore.paths import get_state_dir
 
 
@@ -42,6 +42,22 @@ def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, s
     names = {identity: name for name, identity in current.items()}
     earlier = resolve_identities(parse_draft(target.files).groups, target.overrides)
     return {name: names[identity] for name, identity in earlier.items() if identity in names}
+
+
+def list_former_homes(head: StoredVersion, target: StoredVersion) -> tuple[StateChange, ...]:
+    """Return the homes to restore for the deleted groups that a rollback to `target` brings back.
+
+    As new groups, they would start on their preferred nodes, whose data may be stale.
+    """
+    groups = parse_draft(target.files).groups
+    existing = {*find_predecessors(head, target), *(group.name for group in parse_draft(head.files).groups)}
+    overrides = read_overrides(head)
+    overrides.configure(groups, ())
+    return tuple(
+        StateChange(SettingKind.HOME, group.name, Setting(home))
+        for group in groups
+        if group.name not in existing and (home := overrides.value(HOME_OVERRIDE, group.name))
+    )
 
 
 def derive_overrides(

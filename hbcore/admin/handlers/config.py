@@ -207,7 +207,9 @@ def plan_pacemaker_undo(request: UndoChange, context: AdminContext) -> ChangePla
 
 @plan_change.register
 def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
-    return _plan_version(context, context.read_files(), request.version)
+    current = context.read_files()
+    homes = identities.list_former_homes(context.store.read_committed(), _get_version(context, request.version))
+    return _plan_version(context, current, request.version, homes)
 
 
 def _plan_version(

@@ -1,0 +1,28 @@
+"""The overrides that return with a group."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hbcore.admin.change.identities import derive_overrides, list_former_homes
+from hbcore.host.storage import node_state
+from hbcore.host.storage.config_versions import StoredVersion
+from hbcore.model.effects import StoredState
+from hbcore.model.override import Override
+
+
+def build_version(number: int, haresources: bytes) -> StoredVersion:
+    ha_cf = b"bcast eth0\nnode node1 node2\n"
+    return StoredVersion(number=number, id=f"{number}", at=0, files={"ha.cf": ha_cf, "haresources": haresources})
+
+
+def test_rollback_of_a_removal_restores_the_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+    node_state.save(tmp_path, StoredState(overrides=(Override("home", "10.0.0.1", "node2", 1),)))
+    target = build_version(1, b"node1 10.0.0.1/24/eth0\n")
+    head = build_version(2, b"")
+    binding, home = derive_overrides(head, target.files, {}, list_former_homes(head, target))
+    assert (home.kind, home.subject, home.value) == ("home", binding.value, "node2")
+    assert list_former_homes(target, target) == ()
