@@ -23,7 +23,7 @@ from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import planner, undo
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.planner import CommandRefusedError
-from hbcore.engine.policy import admission, eligibility, home, moves
+from hbcore.engine.policy import admission, eligibility, home, influence, moves
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import Assumptions, list_wanted_nodes, place_groups
 from hbcore.engine.state import EngineState
@@ -120,6 +120,8 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
                 raise CommandRefusedError("change-needs-home", group=name)
     for name, successor in successors.items():
         group = future.groups[successor]
+        if name in current and group.definition.runs_with != state.groups[name].definition.runs_with:
+            _require_same_home(future, group, now_ns)
         if name in current and _becomes_manual(state.groups[name], group) and not home.find_home(future, group, now_ns):
             steps.append(PlanStep("blocked", successor, code=Blocker.NO_HOME))
     for name, target in targets.items():
@@ -154,6 +156,14 @@ def forecast_change(state: EngineState, proposed: ProposedGroups, now_ns: int) -
 
 def _becomes_manual(old: Group, new: Group) -> bool:
     return new.definition.has_manual_failover and not old.definition.has_manual_failover
+
+
+def _require_same_home(future: EngineState, group: Group, now_ns: int) -> None:
+    """Refuse to colocate groups with different homes. Neither would move, and this one could not start again."""
+    primary = influence.find_primary(future, group)
+    node = home.find_home(future, primary, now_ns) if home.is_bound(future, primary) else ""
+    if node and home.is_elsewhere(future, group, node):
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=Blocker.NOT_HOME)
 
 
 def _require_prerequisites(group: GroupDef, targets: Mapping[str, str]) -> None:

@@ -293,3 +293,11 @@ def test_maintenance_lasts_while_only_a_part_has_left_the_home(nodes: int) -> No
     assert ending.plan.steps[-1].code == "plan-new-home"
     assert engine.state.maintenance_of(WEB) is None
     assert sim.owners() == ["node2"]
+
+
+def test_edit_cannot_colocate_groups_with_different_homes() -> None:
+    sim = MajoritySim(build_config(2, groups=2))
+    web, app = sim.world.config.groups
+    proposed = ProposedGroups((web, replace(app, runs_with=(WEB,))), True, {WEB: WEB, APP: APP})
+    with pytest.raises(planner.CommandRefusedError, match="cannot-move"):
+        forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
