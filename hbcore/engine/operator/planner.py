@@ -892,7 +892,10 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
     if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
         ignored |= CONSTRAINT_BLOCKERS
     for group in groups:
-        if reason := eligibility.find_blocker(unbound, node, group, now_ns, ignored):
+        reason = eligibility.find_blocker(unbound, node, group, now_ns, ignored)
+        if reason == Blocker.STARTED_ALONE:  # unlike the other reasons, it concerns the peer
+            raise CommandRefusedError("why-started-alone", node=node, peer=state.peer.name)
+        if reason:
             raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
         owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
         steps += (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))

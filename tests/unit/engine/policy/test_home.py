@@ -301,3 +301,17 @@ def test_edit_cannot_colocate_groups_with_different_homes() -> None:
     proposed = ProposedGroups((web, replace(app, runs_with=(WEB,))), True, {WEB: WEB, APP: APP})
     with pytest.raises(planner.CommandRefusedError, match="cannot-move"):
         forecast_change(get_engine(sim, 1).state, proposed, sim.node(1).now)
+
+
+def test_refusal_of_a_lone_start_names_the_peer_to_confirm_off() -> None:
+    config = build_config(2)
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], exclusive=True),)))
+    for machine in sim.world.machines:
+        machine.power_off()
+    boot(sim, 1)
+    sim.run(4)
+    plan = get_engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.START, group=WEB))
+    assert (plan.refused, dict(plan.refused_args).get("peer")) == ("why-started-alone", "node2")
+    command(sim, 1, "fence", "node2", "")
+    command(sim, 1, "group-start")
+    assert sim.owners() == ["node1"]
