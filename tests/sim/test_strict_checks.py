@@ -267,6 +267,15 @@ def test_nodes_that_fence_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run(world, 7) == {"F"}
 
 
+def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(with_fence_devices(build_cluster(2, 2, exclusive_groups=1)))
+    world.fence_devices_fail = True  # so no node is powered off
+    monkeypatch.setattr(fencing, "_is_own_turn", lambda *_: True)
+    faults.inject(world, FaultSpec(0, "heartbeats", 1, "eth0", detail="to"))
+    assert run(world, 6) == {"F"}
+    assert world.checker.counts["fencing-standby"] == world.checker.counts["fencing"] == 1
+
+
 def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_watchdog(PAIR))
     standby = world.machines[1]

@@ -22,6 +22,7 @@ OFF_STATES = ("fenced", "confirmed")
 _FENCE_STATES: dict[str, FenceState] = {
     "fencing": "fencing",
     "fencing-one-way": "fencing",
+    "fencing-standby": "fencing",
     "fencing-replica": "fencing",
     "fencing-stop-failed": "fencing",
     "asked-power-off": "fencing",

@@ -81,6 +81,7 @@ _NODE_EVENTS: dict[str, StepKind] = {
     "daemon-started": "booted",
     "fencing": "fencing",
     "fencing-one-way": "fencing",
+    "fencing-standby": "fencing",
     "fencing-replica": "fencing",
     "fencing-stop-failed": "fencing",
     "fence-failed": "fence-failed",

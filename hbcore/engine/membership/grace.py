@@ -32,6 +32,8 @@ def update_timers(state: EngineState, now_ns: int) -> None:
             peer.unreachable_since_ns = 0
         elif not peer.unreachable_since_ns:
             peer.unreachable_since_ns = now_ns - state.lease.deadtime_ns  # the time that it took to notice
+            if not state.uses_majority and peer.name in state.config.fenceable_nodes:
+                peer.unreachable_since_ns -= peer.echo_lag_ns  # or this node could miss the first turn to fence
 
 
 def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:

@@ -354,6 +354,14 @@ class PeerView(Struct):
         """The longer of this node's fence delay and the one that the peer advertises."""
         return max(self.timing.fence_delay_ns, min(self.report.fence_delay_ms, MAX_DEADTIME_MS) * MS)
 
+    @property
+    def echo_lag_ns(self) -> int:
+        """How long before `two_way_ns` the peer stopped hearing this node, if later heartbeats show that; otherwise 0.
+
+        An echo counts for a lease, so the node that still hears the other notices a one-way fault that much later.
+        """
+        return max(0, self.two_way_ns - self.report_as_of_ns) if self.heard_ns > self.two_way_ns else 0
+
     def is_in_contact(self, now_ns: int) -> bool:
         """True if, within the deadtime, a heartbeat from the peer showed that it also hears this node.
 

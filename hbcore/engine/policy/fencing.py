@@ -5,6 +5,9 @@ that can run that group. There are three causes: the node has been unreachable f
 stop the group, or DRBD waits for it. An attempt is canceled when its cause ends. A successful fence applies only to the
 incarnation (run of hbcored) that was known when fencing was requested.
 
+The nodes of a pair take turns (`_is_own_turn`). There, an owner also fences a standby that has stopped hearing it,
+because that standby would otherwise fence the owner.
+
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node,
 unless heartbeats of an incompatible version have arrived: if they have ended, their sender is probably being upgraded.
@@ -44,9 +47,11 @@ from hbcore.model.heartbeat import Connectivity, OwnershipState
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
-RACE_SKEW_DIVISOR = 5  # a node that enters a fence race later than this fraction of the delay has missed its turn
+TURN_LENGTH_DIVISOR = 5  # a turn in a fence race lasts for this fraction of the fence delay
+TURNS_BY_COUNT = 3  # the standby's, the owner's, and the standby's again
 FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
 AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
+SERVING_PHASES = (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING)
 TAKEOVER_IGNORES = NOT_STOPPED_BLOCKERS | CONSTRAINT_BLOCKERS  # these end with the loss of the fenced node
 
 
@@ -55,6 +60,7 @@ class FenceCause(StrEnum):
 
     SILENT = "fencing"
     DEAF = "fencing-one-way"  # it is heard, but receives nothing
+    DEAF_STANDBY = "fencing-standby"  # it is heard, but has stopped hearing the owner of a pair
     STOP_FAILED = "fencing-stop-failed"
     REPLICA = "fencing-replica"  # DRBD's fence-peer handler waits, and the node cannot be asked to outdate its disk
 
@@ -224,18 +230,15 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         attempt.due_since_ns = 0
         return None
     attempt.due_since_ns = attempt.due_since_ns or now_ns
-    first_group, cause = causes[0]
-    turn_ns = attempt.due_since_ns
+    _, cause = causes[0]
+    waiting = [group for group, _ in causes]
     if state.uses_majority:
-        waiting = [group for group, _ in causes]
-        turn_ns += _turn_delay_ns(state, peer, waiting, now_ns)
-    elif cause is FenceCause.REPLICA and not peer.left:
-        # DRBD may have noticed late, but the peer's head start began with its silence.
-        overdue_ns = state.unreachable_for_ns(peer, first_group, now_ns) - peer.grace_ns
-        turn_ns = _race_turn_ns(state, peer, first_group, now_ns - overdue_ns)
-    elif cause in (FenceCause.SILENT, FenceCause.DEAF):
-        turn_ns = _race_turn_ns(state, peer, first_group, attempt.due_since_ns)
-    return cause if now_ns >= max(attempt.retry_ns, turn_ns) else None
+        is_due = now_ns >= attempt.due_since_ns + _turn_delay_ns(state, peer, waiting, now_ns)
+    elif cause is FenceCause.STOP_FAILED or peer.left or not peer.heard_ns:
+        is_due = True  # there is no race: the peer is in contact, has left, or is only queried for its power state
+    else:
+        is_due = _is_own_turn(state, peer, waiting, now_ns)
+    return cause if is_due and now_ns >= attempt.retry_ns else None
 
 
 def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
@@ -248,6 +251,8 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         return None
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
+    if _is_deaf_standby(state, peer, group, now_ns):
+        return FenceCause.DEAF_STANDBY
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
         return None
     cause = None
@@ -264,6 +269,19 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         return None
     # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
+
+
+def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if this node of a pair serves the group, and hears an idle peer that has stopped hearing it.
+
+    A peer that has not heard this node since it started counts as lost instead, because pulse rejects its heartbeats.
+    """
+    if peer.state(now_ns) is not PeerState.ONE_WAY or not _can_owner_win(state) or _count_peer_groups(state, peer):
+        return False
+    if group.phase not in SERVING_PHASES or not has_stable_connectivity(decision_inputs(state, group, now_ns)):
+        return False
+    # The first heartbeats after an outage or a local stall cannot have a recent echo.
+    return min(peer.heard_for_ns(now_ns), now_ns - state.membership.observing_since_ns) >= peer.grace_ns
 
 
 def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -292,6 +310,8 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
     """True if the peer has failed to stop the group, and fencing it would let this node run the group."""
     report = peer.group_report(group.wire_id)
     if not group.exclusive or report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
+        return False
+    if peer.heard_for_ns(now_ns) < peer.grace_ns:  # the outage may have held up the stop, as by suspending I/O
         return False
     if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
         return False
@@ -472,33 +492,44 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
     return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
 
 
-def _race_turn_ns(state: EngineState, peer: PeerView, group: Group, start_ns: int) -> int:
-    """Return when this node may fence its only peer for `group`, if their race began at `start_ns` (safety.md 11.4).
+def _is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
+    """True if this node may fence its only peer now, on behalf of `groups` (safety.md 11, rule 4).
 
-    The first two turns are assigned by the number of exclusive groups that each node holds. A node takes one of them
-    only if the peer knows its count, so two nodes that both do have compared the same numbers. It must also be
-    punctual: the peer may have released a group unheard, and then takes one of the later turns.
+    Turn 0 begins a grace period after the last contact, and another one after each fence delay. What a node observes
+    can make it miss a turn, but does not move one. The first turns alternate by the number of exclusive groups that
+    each node holds. A node takes them only if the peer knows its count, so two nodes that both do have compared the
+    same numbers. The later turns alternate by name.
     """
-    if not peer.heard_ns:  # it is only queried for its power state
-        return start_ns
-    origin_ns = peer.two_way_ns or peer.heard_ns
-    delay_ns = peer.fence_delay_ns
-    round_ns = 2 * delay_ns
-    earliest_ns = start_ns + round_ns
-    if _is_count_shared(state, peer):
-        has_one_owner = bool(peer.fence_attempt.held_count) != bool(_count_peer_groups(state, peer))
-        tolerance_ns = delay_ns if has_one_owner else delay_ns // RACE_SKEW_DIVISOR
-        punctual_ns = origin_ns + peer.grace_ns + tolerance_ns
-        turn_ns = start_ns if _wins_by_count(state, peer) else start_ns + delay_ns
-        # A delayed or manual takeover is always late, and has waited long enough.
-        if start_ns <= punctual_ns or (has_one_owner and group.definition.takeover_delay_ns):
-            return turn_ns
-        earliest_ns = turn_ns if has_one_owner else max(start_ns, punctual_ns + round_ns)
-    # The later turns alternate by name. They count from the last contact, because `start_ns` is later on a node whose
-    # daemon or grace period has restarted, which could cancel out a fixed difference between the delays.
-    if state.node_name < peer.name:
-        origin_ns += delay_ns
-    return earliest_ns + (origin_ns - earliest_ns) % round_ns
+    contact_ns = (peer.two_way_ns or peer.heard_since_ns) - peer.echo_lag_ns
+    turn, elapsed_ns = divmod(now_ns - contact_ns - peer.grace_ns, peer.fence_delay_ns)
+    is_shared = _is_count_shared(state, peer)
+    is_standby = is_shared and not peer.fence_attempt.held_count and _count_peer_groups(state, peer) > 0
+    if is_standby and _may_owner_be_serving(state, peer, groups, now_ns):
+        if turn == 0:
+            return False
+    elif is_standby and turn >= TURNS_BY_COUNT - 1 and any(group.definition.takeover_delay_ns for group in groups):
+        return True  # a delayed or manual takeover has waited long enough, and the owner has had its turn
+    # The engine may step only once per heartbeat interval.
+    length_ns = max(peer.fence_delay_ns // TURN_LENGTH_DIVISOR, 3 * state.lease.keepalive_ns // 2)
+    if turn < 0 or elapsed_ns > length_ns:
+        return False
+    is_even = turn % 2 == 0
+    if turn < TURNS_BY_COUNT:
+        return is_shared and is_even == _wins_by_count(state, peer)
+    return is_even == (state.node_name < peer.name)
+
+
+def _can_owner_win(state: EngineState) -> bool:
+    """True in a pair whose nodes can fence each other, and can tell from ARP replies that the other's host is up."""
+    config = state.config
+    return not state.uses_majority and config.trusts_arp and len(config.fenceable_nodes) == len(config.nodes)
+
+
+def _may_owner_be_serving(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
+    """True if the silent owner's host still answers, so that the fault may be this node's, and the owner can fence."""
+    if not peer.is_report_expired(now_ns) or not _can_owner_win(state):
+        return False
+    return any(group.address_probe.vetoed or group.address_probe.peer_host_answered for group in groups)
 
 
 def _list_held_groups(state: EngineState) -> list[Group]:

@@ -625,6 +625,7 @@ MESSAGES: dict[str, str] = {
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
     "self-fencing": "{group}: failed to stop, so the watchdog will reset this node to let another one take over",
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
+    "fencing-standby": "fencing the standby {node}: it has stopped receiving heartbeats, and could fence the owner",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "

@@ -47,6 +47,7 @@ fencing:
   node2: {{agent: fence_lab}}
 """
 VM_YAML = YAML.replace("timing: {{grace: 2}}", "profile: vm")
+DROP_HEARTBEATS = DROP_INPUT.replace("policy drop", "udp dport 694 drop")
 INSTALL_AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 
 
@@ -98,6 +99,19 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
         assert c.run("node1", "nft", DROP_INPUT).code == 0
         c.wait_served(by="node2")
         assert event_codes(c, "node2").count("fencing-one-way") == event_codes(c, "node2").count("fenced") == 1
+
+
+@pytest.mark.slow
+def test_firewall_on_the_standby_gets_the_standby_fenced() -> None:
+    nodes = ("node1", "node2")
+    with Cluster(nodes=nodes) as c:
+        start_with_fencing(c, nodes, yaml=VM_YAML)
+        with assert_no_split_brain(c):
+            assert c.run("node2", "nft", DROP_HEARTBEATS).code == 0
+            until(lambda: "peer-restarted" in event_codes(c, "node1"), 60)
+            c.wait_served(by="node1")
+        codes = event_codes(c, "node1")
+        assert codes.count("fencing-standby") == codes.count("fenced") == codes.count("group-started") == 1
 
 
 @pytest.mark.slow

@@ -160,6 +160,8 @@ def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfi
     sim = settled(config)
     sim.node(1).freeze()
     took_s = seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
+    if not config.uses_majority:  # the host answers, so the owner has its turn first
+        took_s -= 2 * config.timing.fence_delay_ns / SECOND
     assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
     run_exclusively(sim, 6)
     assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
@@ -226,7 +228,7 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)
     sim.partition(1)
-    seconds_until(sim, lambda: resets(sim))
+    seconds_until(sim, lambda: resets(sim), 32)  # the deadtime and two fence delays
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 3)
     run_exclusively(sim, PAST_EVERY_DELAY_S)
     assert (nodes_running(sim), resets(sim), sim.node(1).powered) == (["node2"], 1, True)

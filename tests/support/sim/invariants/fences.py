@@ -1,7 +1,7 @@
 """Check invariant F: every automatic fence and every watchdog reset has a cause (safety.md 11).
 
-The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to start.
-Two nodes never power each other off.
+The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to run.
+Two nodes never power each other off, and the turns of a pair are a fence delay apart, even if the devices fail.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command
+from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS
 from tests.support.sim.invariants.commands import CommandLedger
 from tests.support.sim.invariants.history import WorldHistory, is_responsive
@@ -26,6 +27,7 @@ class FenceChecker:
         self._history = history
         self._observers: dict[SimMachine, list[Engine | None]] = {}  # of each machine's departure, until it is back
         self._fenced_ns: dict[tuple[SimMachine, SimMachine], int] = {}  # by fencer and target
+        self._turns_ns: dict[SimMachine, int] = {}  # when each node of a pair last began to fence its unreachable peer
         self._has_manual_fence = False
 
     def on_command(self, command: Command) -> None:
@@ -37,6 +39,33 @@ class FenceChecker:
     def is_mutual(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> bool:
         """True if the target has powered the fencer off since `sent_ns`. An operator's fence waits for no turn."""
         return not self._has_manual_fence and self._fenced_ns.get((target, fencer), 0) >= sent_ns
+
+    def on_turn(self, fencer: SimMachine) -> None:
+        self._turns_ns[fencer] = fencer.world.now
+
+    def sample(self) -> None:
+        """End the race of nodes that hear each other again."""
+        nodes = self._history.nodes
+        for fencer in list(self._turns_ns):
+            peer = fencer.peers[0]
+            if peer in nodes[fencer].audible_since_ns and fencer in nodes[peer].audible_since_ns:
+                del self._turns_ns[fencer]
+
+    def find_turn_conflict(self, fencer: SimMachine) -> str:
+        """Describe the peer's turn if that began less than a fence delay before the fencer's; otherwise return "".
+
+        Only the commands are observable. One may come at the end of its turn, and the nodes have lost contact up to a
+        heartbeat interval apart (safety.md 11, rule 4).
+        """
+        peer = fencer.peers[0]
+        if fencer.config.uses_majority or peer not in self._turns_ns:
+            return ""
+        timing = fencer.config.timing
+        turn_length_ns = max(timing.fence_delay_ns // 5, 3 * timing.keepalive_ns // 2)
+        gap_ns = fencer.world.now - self._turns_ns[peer]
+        if gap_ns >= timing.fence_delay_ns - turn_length_ns - timing.keepalive_ns:
+            return ""
+        return f"{fencer.name} takes its turn to fence only {gap_ns / SECOND:.1f} s after {peer.name}"
 
     def on_clean_shutdown(self, machine: SimMachine) -> None:
         """Record a departure, unless a peer may miss it or maintenance leaves the groups in an unknown state."""

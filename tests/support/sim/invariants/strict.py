@@ -64,6 +64,7 @@ class StrictChecks:
         self.liveness.sample()
         self.monitoring.sample()
         self.addresses.check()
+        self.fences.sample()
         self.history.world.schedule(SAMPLE_INTERVAL_NS, self._sample)
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
@@ -124,6 +125,10 @@ class StrictChecks:
         elif type(effect) is LogEvent and effect.code in list(FenceCause):
             if objection := self.fences.find_objection(machine, effect.about):
                 self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
+            if effect.code != FenceCause.STOP_FAILED:  # nodes that are in contact do not race
+                self.fences.on_turn(machine)
+                if conflict := self.fences.find_turn_conflict(machine):
+                    self._report("F", "", conflict)
         elif type(effect) is LogEvent and effect.code == "stop-blocked":
             self._check_block(machine, effect.about)
         elif type(effect) is LogEvent:

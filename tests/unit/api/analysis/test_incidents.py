@@ -476,7 +476,7 @@ def test_survivor_in_standby_announces_no_fencing(witnesses: int) -> None:
     for machine in survivors:
         assert list_reason_codes(machine) == ["why-fencing-awaits-online"]
     assert survivors[0].run_command("online", "node2") == ""
-    cluster.sim.run(8)
+    cluster.sim.run(8 if witnesses else 25)  # in a pair, it has missed its first turn
     assert [(item.kind, item.state) for item in cluster.list_incidents(1)] == [("node-fenced", "warning")]
 
 

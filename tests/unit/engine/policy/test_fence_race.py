@@ -1,0 +1,207 @@
+"""Which node of a pair fences the other, and in which turn (safety.md 11, rule 4).
+
+The devices fail, so that both nodes get their turns. Unless stated otherwise, node1 runs the database.
+"""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy import fencing
+from hbcore.engine.policy.fencing import FenceCause
+from hbcore.engine.state import EngineState
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
+from tests.support.engine.majority import DB, MajoritySim
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+
+GRACE_S = 2
+DELAY_S = 2
+# The lease is longer than a turn, so a node that counted from the end of the lease would be out of step.
+TIMING = Timing(250 * MS, 600 * MS, SECOND, SECOND, SECOND, grace_ns=GRACE_S * SECOND, fence_delay_ns=DELAY_S * SECOND)
+DATABASE = "mysqld0"
+
+
+def build_fenced(nodes: int = 2, groups: int = 1) -> ClusterConfig:
+    config = with_ping_node(with_fence_devices(build_cluster(nodes, groups, exclusive_groups=groups)))
+    return replace(config, timing=TIMING)
+
+
+PAIR = build_fenced()
+
+
+def start(config: ClusterConfig = PAIR) -> MajoritySim:
+    sim = MajoritySim(config)
+    sim.world.run(1)
+    assert sim.owners(DATABASE) == ["node1"]
+    sim.world.fence_devices_fail = True
+    return sim
+
+
+def start_with_deaf_standby(config: ClusterConfig = PAIR) -> MajoritySim:
+    sim = start(config)
+    sim.world.network.heartbeats_cut.add((DEVICE, 0, 1))
+    return sim
+
+
+def get_state(sim: MajoritySim, number: int) -> EngineState:
+    engine = sim.node(number).engine
+    assert engine is not None
+    return engine.state
+
+
+def run_turns(sim: MajoritySim, last_turn: int) -> list[tuple[int, str, str]]:
+    """Run from a fault until the end of a turn, and return the turn, node and cause of each attempt."""
+    world = sim.world
+    fault_ns = world.now
+    world.run(GRACE_S + (last_turn + 0.4) * DELAY_S)
+    attempts = []
+    for entry in world.log:
+        if entry.code in list(FenceCause):
+            turn = ((entry.at_ns - fault_ns) / SECOND - GRACE_S) / DELAY_S
+            assert turn == pytest.approx(round(turn), abs=0.2)
+            attempts.append((round(turn), entry.node, entry.code))
+    return attempts
+
+
+def list_own_turns(state: EngineState, offset_ns: int = 0) -> list[int]:
+    """Return in which of the turns -2 to 6 the node could fence a peer that fell silent, `offset_ns` into each."""
+    groups = list(state.groups.values())
+    first_ns = state.peer.two_way_ns + GRACE_S * SECOND + offset_ns
+    delay_ns = state.peer.fence_delay_ns
+    return [
+        turn for turn in range(-2, 7) if fencing._is_own_turn(state, state.peer, groups, first_ns + turn * delay_ns)
+    ]
+
+
+def get_standby(sim: MajoritySim, *, host_answers: bool) -> EngineState:
+    state = get_state(sim, 2)
+    for group in state.groups.values():
+        group.address_probe.peer_host_answered = host_answers
+    return state
+
+
+def test_owner_fences_a_standby_that_has_stopped_hearing_it() -> None:
+    sim = start_with_deaf_standby()
+    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
+
+
+def test_standby_goes_first_after_a_power_loss() -> None:
+    sim = start()
+    sim.node(1).power_off()
+    assert run_turns(sim, 0) == [(0, "node2", FenceCause.SILENT)]
+
+
+def test_standby_goes_first_if_the_owner_reports_that_it_receives_nothing() -> None:
+    sim = start()
+    sim.world.network.firewalled.add(0)
+    assert run_turns(sim, 0) == [(0, "node2", FenceCause.DEAF)]
+
+
+@pytest.mark.parametrize(
+    ("config", "fencers"),
+    [
+        pytest.param(replace(PAIR, trusts_arp=False), ["node2"], id="untrusted ARP"),
+        pytest.param(replace(PAIR, fencing=PAIR.fencing[:1]), ["node2"], id="standby without a device"),
+        pytest.param(replace(PAIR, fencing=PAIR.fencing[1:]), [], id="owner without a device"),
+        pytest.param(build_fenced(nodes=3), [], id="majority"),
+    ],
+)
+def test_owner_has_no_priority(config: ClusterConfig, fencers: list[str]) -> None:
+    assert run_turns(start_with_deaf_standby(config), 1) == [(0, node, FenceCause.SILENT) for node in fencers]
+
+
+def test_deaf_peer_that_runs_a_database_is_no_standby() -> None:
+    assert run_turns(start_with_deaf_standby(build_fenced(groups=2)), 1) == [(1, "node2", FenceCause.SILENT)]
+
+
+def test_standby_that_has_never_heard_the_owner_is_not_fenced() -> None:
+    sim = start_with_deaf_standby()
+    sim.node(2).power_off()
+    sim.node(2).boot()
+    assert run_turns(sim, 1) == []
+
+
+@pytest.mark.parametrize("doubt", ["stopped group", "lost pings", "outage", "local stall", "contact"])
+def test_owner_spares_the_standby(doubt: str) -> None:
+    sim = start_with_deaf_standby()
+    sim.world.run(1)
+    state = get_state(sim, 1)
+    now_ns = sim.node(1).now
+    assert fencing._find_causes(state, state.peer, now_ns)
+    match doubt:
+        case "stopped group":
+            state.groups[DATABASE].lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
+        case "lost pings":
+            for check in state.connectivity.values():
+                check.reset_steady_period(now_ns)
+        case "outage":
+            state.peer.heard_since_ns = now_ns - SECOND
+        case "local stall":
+            state.membership.observing_since_ns = now_ns - SECOND
+        case "contact":
+            state.peer.two_way_ns = now_ns
+    assert not fencing._find_causes(state, state.peer, now_ns)
+
+
+def test_no_turn_belongs_to_both_nodes() -> None:
+    sim = start()
+    assert list_own_turns(get_state(sim, 1)) == [1, 4, 6]
+    assert list_own_turns(get_standby(sim, host_answers=False)) == [0, 2, 3, 5]
+    assert list_own_turns(get_standby(sim, host_answers=True)) == [2, 3, 5]
+
+
+def test_one_unanswered_probe_does_not_let_the_standby_go_first() -> None:
+    state = get_standby(start(), host_answers=False)
+    state.groups[DATABASE].address_probe.vetoed = True
+    assert list_own_turns(state) == [2, 3, 5]
+
+
+@pytest.mark.parametrize("held_count", [0, 1])
+def test_node_that_wins_a_tie_goes_first_although_its_peer_answers(held_count: int) -> None:
+    state = get_state(start(build_fenced(groups=1 + held_count)), 1)
+    state.peer.fence_attempt.held_count = held_count
+    state.groups[DATABASE].address_probe.peer_host_answered = True
+    assert list_own_turns(state) == [0, 2, 4, 6]
+
+
+@pytest.mark.parametrize(("delay_s", "length_ms"), [(10, 2000), (1, 375)])
+def test_turn_lasts_a_fifth_of_the_delay_and_longer_than_a_heartbeat_interval(delay_s: int, length_ms: int) -> None:
+    state = get_state(start(replace(PAIR, timing=replace(TIMING, fence_delay_ns=delay_s * SECOND))), 1)
+    assert list_own_turns(state, length_ms * MS) == [1, 4, 6]
+    assert list_own_turns(state, (length_ms + 1) * MS) == []
+
+
+def test_node_whose_count_the_peer_does_not_know_takes_only_later_turns() -> None:
+    state = get_standby(start(), host_answers=False)
+    state.peer.fence_attempt.held_since_ns = state.peer.report_as_of_ns + 1
+    assert list_own_turns(state) == [3, 5]
+
+
+def test_manual_takeover_from_a_silent_host_waits_only_for_the_first_turn_of_the_owner() -> None:
+    sim = start()
+    for number in (1, 2):
+        group = get_state(sim, number).groups[DATABASE]
+        group.definition = replace(group.definition, takeover_delay_ns=MANUAL_TAKEOVER)
+    assert list_own_turns(get_state(sim, 1), SECOND) == []
+    assert list_own_turns(get_standby(sim, host_answers=True), SECOND) == []
+    state = get_standby(sim, host_answers=False)
+    assert list_own_turns(state, SECOND) == [2, 3, 4, 5, 6]
+    state.peer.fence_attempt.held_since_ns = state.peer.report_as_of_ns + 1
+    assert list_own_turns(state, SECOND) == []
+
+
+def test_stop_that_an_outage_has_delayed_gets_the_grace_period() -> None:
+    sim = start()
+    world = sim.world
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    world.network.switches_down.add(DEVICE)
+    world.run(6)
+    assert get_state(sim, 1).groups[DATABASE].phase is GroupPhase.BLOCKED
+    world.network.heal()
+    world.run(GRACE_S - 0.2)
+    assert not sim.checker.counts[FenceCause.STOP_FAILED]
+    world.run(1)
+    assert sim.checker.counts[FenceCause.STOP_FAILED] == 1
