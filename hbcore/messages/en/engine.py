@@ -672,7 +672,7 @@ MESSAGES: dict[str, str] = {
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
     "time to stop the group. If it is off: `hbctl fence confirm {peer}`",
-    "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
+    "why-grace-period": "{peer} is unreachable, and is not fenced before the grace period has ended",
     "daemon-started": "hbcored {version} started",
     "daemon-reloaded": "hbcored reloaded; resources unaffected",
     "daemon-died": "an hbcored process crashed or hung, and was replaced; see `journalctl -u hbcored`",

@@ -83,7 +83,7 @@ def c(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 def test_frozen_owner_is_fenced_and_its_exclusive_group_fails_over(c: Cluster) -> None:
     nodes = list(c.ready["nodes"])
-    start_with_fencing(c, nodes)
+    start_with_fencing(c, nodes, yaml=YAML.replace("grace: 2", "grace: 2, fence_delay: 1"))  # a pair waits twice
     with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
