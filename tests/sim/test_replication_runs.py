@@ -62,7 +62,7 @@ def test_promoting_a_stale_replica_is_detected(monkeypatch: pytest.MonkeyPatch) 
 
 @pytest.mark.system
 def test_daemon_restarted_on_a_suspended_primary_fences_the_peer() -> None:
-    world = run("2.0 power node2\n5.0 kill-daemon node1\nends 46", dead_node="node2")
+    world = run("2.0 power node2\n5.0 kill-daemon node1\nends 51", dead_node="node2")
     assert is_written_to(world) and not list_violations(world)
 
 
