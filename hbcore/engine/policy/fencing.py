@@ -234,10 +234,8 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     waiting = [group for group, _ in causes]
     if state.uses_majority:
         is_due = now_ns >= attempt.due_since_ns + _turn_delay_ns(state, peer, waiting, now_ns)
-    elif cause is FenceCause.STOP_FAILED or peer.left or not peer.heard_ns:
-        is_due = True  # there is no race: the peer is in contact, has left, or is only queried for its power state
     else:
-        is_due = _is_own_turn(state, peer, waiting, now_ns)
+        is_due = not _is_race(peer, cause) or _is_own_turn(state, peer, waiting, now_ns)
     return cause if is_due and now_ns >= attempt.retry_ns else None
 
 
@@ -490,6 +488,11 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
         if name < state.node_name and name != peer.name
     )
     return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
+
+
+def _is_race(peer: PeerView, cause: FenceCause) -> bool:
+    """True unless the only peer is in contact, has left, or is merely queried for its power state."""
+    return cause is not FenceCause.STOP_FAILED and not peer.left and peer.heard_ns > 0
 
 
 def _is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:

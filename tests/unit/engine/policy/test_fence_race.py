@@ -193,6 +193,34 @@ def test_manual_takeover_from_a_silent_host_waits_only_for_the_first_turn_of_the
     assert list_own_turns(state, SECOND) == []
 
 
+def test_turns_count_from_the_first_heartbeat_if_contact_was_never_two_way() -> None:
+    state = get_standby(start(), host_answers=False)
+    peer = state.peer
+    peer.two_way_ns = peer.report_as_of_ns = 0
+    assert list_own_turns(state, peer.heard_since_ns) == [3, 5]
+
+
+@pytest.mark.parametrize("has_left", [True, False])
+def test_no_race_with_a_peer_that_has_left_or_was_never_heard(has_left: bool) -> None:
+    state = get_standby(start(), host_answers=False)
+    peer = state.peer
+    assert fencing._is_race(peer, FenceCause.REPLICA)
+    if has_left:
+        peer.left = True
+    else:
+        peer.heard_ns = 0
+    assert not fencing._is_race(peer, FenceCause.REPLICA)
+
+
+@pytest.mark.parametrize("config", [PAIR, replace(PAIR, fencing=()), build_fenced(nodes=3)])
+def test_grace_period_counts_from_a_one_way_fault_only_in_a_pair_with_fencing(config: ClusterConfig) -> None:
+    sim = start(config)
+    sim.world.network.firewalled.add(0)
+    sim.world.run(2)
+    peer = get_state(sim, 2).peers["node1"]
+    assert (peer.unreachable_since_ns < peer.two_way_ns) is (config is PAIR)
+
+
 def test_stop_that_an_outage_has_delayed_gets_the_grace_period() -> None:
     sim = start()
     world = sim.world
