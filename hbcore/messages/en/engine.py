@@ -639,6 +639,7 @@ MESSAGES: dict[str, str] = {
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
     "self-fencing": "{group}: failed to stop, so the watchdog will reset this node to let another one take over",
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
+    "fencing-standby": "fencing the standby {node}: it has stopped receiving heartbeats, and could fence the owner",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "
@@ -685,7 +686,7 @@ MESSAGES: dict[str, str] = {
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
     "time to stop the group. If it is off: `hbctl fence confirm {peer}`",
-    "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
+    "why-grace-period": "{peer} is unreachable, and is not fenced before the grace period has ended",
     "daemon-started": "hbcored {version} started",
     "daemon-reloaded": "hbcored reloaded; resources unaffected",
     "daemon-died": "an hbcored process crashed or hung, and was replaced; see `journalctl -u hbcored`",
