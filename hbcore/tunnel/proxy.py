@@ -350,4 +350,8 @@ def _normalize_address(address: str) -> str:
 
 
 def _describe_error(error: OSError) -> str:
-    return "no answer" if isinstance(error, TimeoutError) else error.strerror or str(error) or type(error).__name__
+    if isinstance(error, TimeoutError):
+        return "no answer"
+    if error.errno and not isinstance(error, (ssl.SSLError, socket.gaierror)):  # these have their own numbers
+        return os.strerror(error.errno)  # asyncio replaces the reason with "Connect call failed"
+    return error.strerror or str(error) or type(error).__name__
