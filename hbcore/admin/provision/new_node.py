@@ -192,12 +192,16 @@ def _verify(
     offline = [node.name for node in status.nodes if node.state == "offline"]
     missing += [make_message("node-lost-during-change", node=node) for node in offline]
     missing += plan.collect_node_problems(member, [host.node])
-    offers = _offer_failover_test(member.channel.query(ReadStatus(merged=True)), host.node)
+    offers = _offer_failover_test(member.channel, host.node)
     return ProvisionOutcome(True, [*messages, make_message("node-joined", node=host.node)], missing, offers)
 
 
-def _offer_failover_test(status: ClusterStatus, node: str) -> list[Message]:
+def _offer_failover_test(cluster: AdminChannel, node: str) -> list[Message]:
     """Return the advice to test the groups that are not known to have served on the node, if there are any."""
+    try:
+        status = cluster.query(ReadStatus(merged=True))
+    except ControlError:
+        return []  # the node has joined nevertheless, and `hbctl status` gives the same advice
     names = []
     for group in status.groups:
         has_served = any(record.node == node and record.at is not None for record in group.last_served)
