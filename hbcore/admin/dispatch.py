@@ -118,9 +118,12 @@ class ChangePlan(msgspec.Struct, frozen=True):
     running_on: Sequence[str] = ()
     adopted: Mapping[ResourceRef, str] = {}
 
-    def add_findings(self, findings: Sequence[ConfigFinding]) -> ChangePlan:
-        """Return this plan with further findings, which concern all nodes."""
-        by_node = {node: [*found, *findings] for node, found in (self.preview.findings or {"": []}).items()}
+    def add_findings(self, findings: Sequence[ConfigFinding], *, replaces: Sequence[str] = ()) -> ChangePlan:
+        """Return this plan with further findings for all nodes, and without those whose code is in `replaces`."""
+        by_node = {}
+        for node, found in (self.preview.findings or {"": []}).items():
+            kept = [finding for finding in found if finding.code not in replaces]
+            by_node[node] = [*kept, *findings]
         return msgspec.structs.replace(self, preview=msgspec.structs.replace(self.preview, findings=by_node))
 
 

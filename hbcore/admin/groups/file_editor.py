@@ -102,7 +102,8 @@ class GroupFileEditor:
         question = self._assumed.build_question(after)
         warning = self._assumed.build_warning(self.list_display_names()[self._assumed.group])
         try:
-            plan = self._plan_files(after, try_checks=try_checks).add_findings([warning])
+            plan = self._plan_files(after, try_checks=try_checks)
+            plan = plan.add_findings([warning], replaces=["group-exclusivity-assumed"])
         except ControlError as error:
             if question is None:
                 raise

@@ -111,13 +111,12 @@ MESSAGES: dict[str, str] = {
     "resource-no-params": "{resource} takes no parameters. To replace it, run `hbctl group edit GROUP --set OLD NEW`.",
     # Health checks
     "help-resource-check": "Set or remove a resource's health check. It runs where the resource runs. If it fails, the "
-    "resource is restarted or its group moves. Settings that you do not name are kept. Requires hbcored.",
+    "resource is restarted or its group moves. Settings that you do not name are kept.",
     "example-resource-check": "hbctl resource check apache2 --http /health --interval 5s --fall 3\n"
     "hbctl resource check redis-server --tcp 127.0.0.1:6379\n"
     "hbctl resource check apache2 --remove",
     "help-group-check": "Set or remove a check that a group's node must pass. It runs on every node, and the group "
-    "moves to one that passes. For a service that the cluster starts, use `hbctl resource check` instead. Requires "
-    "hbcored.",
+    "moves to one that passes. For a service that the cluster starts, use `hbctl resource check` instead.",
     "example-group-check": "hbctl group check web --http http://127.0.0.1:8404/health\n"
     "hbctl group check web --name uplink --link eth1 --all-fail stop\n"
     "hbctl group check web --name uplink --remove",

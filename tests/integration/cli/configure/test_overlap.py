@@ -150,3 +150,4 @@ def test_script_gets_the_default_with_a_warning(place: Path) -> None:
     result = run_module("hbcore.cli.hbctl", [*ADD_CADDY, "--config", str(place), "--json"])
     findings = {finding["code"]: finding["severity"] for finding in json.loads(result.stdout)["findings"][""]}
     assert findings["overlap-assumed"] == "warning" and is_exclusive(place)
+    assert "group-exclusivity-assumed" not in findings, "it repeats the warning"
