@@ -51,7 +51,7 @@ CIB_TEMPLATE = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" ep
       <nvpair id="option-dc-deadtime" name="dc-deadtime" value="2s"/>
     </cluster_property_set>
   </crm_config>
-  <nodes/>
+  <nodes>{nodes}</nodes>
   <resources>
     <group id="website">
       <primitive id="website-ip" class="ocf" provider="heartbeat" type="IPaddr2">
@@ -114,17 +114,16 @@ def prepare_directories() -> None:
         shutil.chown(STATE_DIR / name, "hacluster", "haclient")
         (STATE_DIR / name).chmod(0o755 if not name else 0o750)
     Path("/var/lib/pacemaker").symlink_to(STATE_DIR)
+    addresses = read_node_addresses()
     if first_boot:
-        (STATE_DIR / "cib/cib.xml").write_text(
-            CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="true", agent=FENCE_AGENT)
-        )
+        (STATE_DIR / "cib/cib.xml").write_text(render_cib(addresses))
         shutil.chown(STATE_DIR / "cib/cib.xml", "hacluster", "haclient")
         (STATE_DIR / "cib/cib.xml").chmod(0o600)
     Path("/etc/ha.d/ha.cf").unlink(missing_ok=True)  # the lab's template is for hbcored
     corosync_dir = Path("/etc/corosync")
     corosync_dir.unlink()
     corosync_dir.mkdir()
-    (corosync_dir / "corosync.conf").write_text(render_corosync_conf(Path("/etc/hosts").read_text()))
+    (corosync_dir / "corosync.conf").write_text(render_corosync_conf(addresses))
     script = Path("/etc/init.d/httpd")
     script.unlink(missing_ok=True)
     script.symlink_to("/etc/ha.d/resource.d/httpd")
@@ -142,14 +141,24 @@ def install_fence_agent() -> None:
     syscalls.mount("overlay", str(SBIN_DIR), "overlay", data=data)
 
 
-def render_corosync_conf(hosts: str) -> str:
-    """Return corosync.conf for the text of an /etc/hosts in which every line but the first is a node."""
-    entries = [line.split()[:2] for line in hosts.splitlines()[1:]]
+def read_node_addresses() -> dict[str, str]:
+    """Return each node's address by its name, in the order of the node IDs."""
+    lines = Path("/etc/hosts").read_text().splitlines()[1:]  # every line but the first is a node
+    return {name: address for address, name, *_ in map(str.split, lines)}
+
+
+def render_cib(addresses: dict[str, str]) -> str:
+    # Pacemaker 3.0.0 registers no fence device on a node that the CIB does not list yet (ClusterLabs/pacemaker#3855).
+    nodes = "".join(f'<node id="{node_id}" uname="{name}"/>' for node_id, name in enumerate(addresses, 1))
+    return CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="true", agent=FENCE_AGENT, nodes=nodes)
+
+
+def render_corosync_conf(addresses: dict[str, str]) -> str:
     nodes = [
         NODE_TEMPLATE.format(address=address, name=name, number=node_id)
-        for node_id, (address, name) in enumerate(entries, 1)
+        for node_id, (name, address) in enumerate(addresses.items(), 1)
     ]
-    return COROSYNC_TEMPLATE.format(nodes="".join(nodes), two=int(len(entries) == 2))
+    return COROSYNC_TEMPLATE.format(nodes="".join(nodes), two=int(len(nodes) == 2))
 
 
 if __name__ == "__main__":

@@ -44,7 +44,7 @@ def recommended_timeouts(_: PrimitiveSpec) -> Mapping[str, int]:
 @pytest.fixture
 def cib() -> Element:
     """Return a CIB with the groups `website` and `shop`."""
-    root = xml(CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="false", agent="fence_lab"))
+    root = xml(CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="false", agent="fence_lab", nodes=""))
     assert groups.add(root, SHOP, CibGroupSettings(name="shop"), recommended_timeouts) == "shop"
     return root
 
