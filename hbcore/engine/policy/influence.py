@@ -83,14 +83,17 @@ def estimate_losses(
     losses = {}
     for node in group.definition.prefer:
         may_retry = node in (location, requested)
-        faulty = [
-            other for other in dependents if _is_faulty(state, other, node) or home.is_elsewhere(state, other, node)
-        ]
+        faulty = [other for other in dependents if _is_faulty(state, other, node)]
         failed = [
             other
             for other in dependents
             if other.name not in cleared and _has_failed(state, other, node, may_retry=may_retry)
         ]
+        homed_elsewhere = [other for other in dependents if home.is_elsewhere(state, other, node)]
+        if node == requested:  # a dependent that fails on its home can be moved only after its primary
+            failed += homed_elsewhere
+        else:
+            faulty += homed_elsewhere
         losses[node] = DependentLoss(_count_lost(state, faulty + failed), _count_lost(state, faulty))
     return losses
 

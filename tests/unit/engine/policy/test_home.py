@@ -210,6 +210,21 @@ def test_dependent_follows_a_command_but_not_a_failover_of_its_primary(nodes: in
     assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
 
 
+@pytest.mark.parametrize("primary_delay_ns", [0, MANUAL_TAKEOVER])
+def test_dependent_that_fails_on_its_home_can_be_moved_after_its_primary(primary_delay_ns: int) -> None:
+    config = build_config(2, groups=2)
+    web, app = config.groups
+    groups = (replace(web, takeover_delay_ns=primary_delay_ns), replace(app, runs_with=(WEB,)))
+    sim = MajoritySim(replace(config, groups=groups))
+    sim.run(2)
+    sim.node(1).agents[APP, "httpd"] = AgentBehavior(failing=frozenset({"start"}))
+    command(sim, 1, "group-restart", group=APP)
+    command(sim, 1, "group-move", "node2")
+    assert (sim.owners(), sim.owners(APP)) == (["node2"], [])
+    command(sim, 1, "group-move", "node2", APP)
+    assert sim.owners(APP) == ["node2"]
+
+
 @both_modes
 @pytest.mark.parametrize(("is_complete", "expected"), [(True, "node2"), (False, "node1")])
 def test_new_group_takes_a_node_only_if_all_of_it_runs_there(nodes: int, is_complete: bool, expected: str) -> None:
