@@ -90,11 +90,10 @@ def estimate_losses(
             if other.name not in cleared and _has_failed(state, other, node, may_retry=may_retry)
         ]
         homed_elsewhere = [other for other in dependents if home.is_elsewhere(state, other, node)]
-        if node == requested:  # a dependent that fails on its home can be moved only after its primary
-            failed += homed_elsewhere
-        else:
-            faulty += homed_elsewhere
-        losses[node] = DependentLoss(_count_lost(state, faulty + failed), _count_lost(state, faulty))
+        total = _count_lost(state, faulty + failed + homed_elsewhere)
+        # A dependent that cannot run on its home is equally lost on every node.
+        unbound = [other for other in faulty if not home.is_bound(state, other)]
+        losses[node] = DependentLoss(total, _count_lost(state, unbound))
     return losses
 
 
