@@ -357,7 +357,9 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
     code = "mac-changed" if event.mac_changed else "carrier-up" if up else "carrier-down"
     args = (("device", device),)
     state.log.append(LogEvent(code, args, "info" if up else "warning", "link", device))
-    state.membership.observing_since_ns = 0 if up else state.membership.observing_since_ns
+    # A direct cable regains its carrier while a crashed peer resets. That must not cost this node its turn to fence.
+    if up and not fencing.is_peer_down_elsewhere(state, device, now_ns):
+        state.membership.observing_since_ns = 0
     for group in state.groups.values():
         devices = {group.environment.device_of(ip) for ip in group.address_probe.ips}
         if up and group.phase is GroupPhase.RUNNING and device in devices:

@@ -276,6 +276,8 @@ def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: i
     """
     if peer.state(now_ns) is not PeerState.ONE_WAY or not _can_owner_win(state) or _count_peer_groups(state, peer):
         return False
+    if peer.echo_age_ns(state.encode_vote(state.node_name) - 1) < state.lease.deadtime_ns:
+        return False  # it still hears this node, over a link whose round trip exceeds the lease
     if group.phase not in SERVING_PHASES or not has_stable_connectivity(decision_inputs(state, group, now_ns)):
         return False
     # The first heartbeats after an outage or a local stall cannot have a recent echo.
@@ -533,6 +535,17 @@ def _may_owner_be_serving(state: EngineState, peer: PeerView, groups: list[Group
     if not peer.is_report_expired(now_ns) or not _can_owner_win(state):
         return False
     return any(group.address_probe.vetoed or group.address_probe.peer_host_answered for group in groups)
+
+
+def is_peer_down_elsewhere(state: EngineState, device: str, now_ns: int) -> bool:
+    """True if probes on interfaces other than `device` show that the host of a pair's fenceable peer is down."""
+    if state.uses_majority or not state.config.trusts_arp or state.peer.name not in state.config.fenceable_nodes:
+        return False
+    groups = state.groups.values()
+    if any(group.environment.device == device for group in groups):
+        return False
+    answers = {decision_inputs(state, group, now_ns).peer_host_alive for group in groups}
+    return answers - {None} == {False}
 
 
 def _list_held_groups(state: EngineState) -> list[Group]:

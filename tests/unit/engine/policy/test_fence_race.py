@@ -13,8 +13,10 @@ from hbcore.engine.policy import fencing
 from hbcore.engine.policy.fencing import FenceCause
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
+from hbcore.model.events import CarrierChanged
 from tests.support.engine.majority import DB, MajoritySim
 from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.world import NetworkNoise
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
 
 GRACE_S = 2
@@ -94,6 +96,30 @@ def test_standby_goes_first_after_a_power_loss() -> None:
     assert run_turns(sim, 0) == [(0, "node2", FenceCause.SILENT)]
 
 
+@pytest.mark.parametrize(
+    ("config", "device", "is_off", "restarts"),
+    [
+        pytest.param(PAIR, "eth1", True, False, id="direct cable to a crashed owner"),
+        pytest.param(PAIR, "eth1", False, True, id="host answers"),
+        pytest.param(PAIR, DEVICE, True, True, id="service interface"),
+        pytest.param(replace(PAIR, trusts_arp=False), "eth1", True, True, id="untrusted ARP"),
+        pytest.param(replace(PAIR, fencing=()), "eth1", True, True, id="no fencing"),
+        pytest.param(build_fenced(nodes=3), "eth1", True, True, id="majority"),
+    ],
+)
+def test_carrier_restarts_the_grace_period_unless_the_host_is_down(
+    config: ClusterConfig, device: str, is_off: bool, restarts: bool
+) -> None:
+    sim = start_with_deaf_standby(config)
+    if is_off:
+        sim.node(1).power_off()
+    sim.world.run(1.5)
+    carrier_ns = sim.node(2).now
+    sim.node(2).send_event(CarrierChanged(device, up=True))
+    sim.world.run(0.1)
+    assert (get_state(sim, 2).membership.observing_since_ns >= carrier_ns) is restarts
+
+
 def test_standby_goes_first_if_the_owner_reports_that_it_receives_nothing() -> None:
     sim = start()
     sim.world.network.firewalled.add(0)
@@ -124,10 +150,18 @@ def test_standby_that_has_never_heard_the_owner_is_not_fenced() -> None:
     assert run_turns(sim, 1) == []
 
 
+def test_standby_behind_a_congested_link_is_not_fenced() -> None:
+    sim = start()
+    sim.world.noises.append(NetworkNoise(delay_ms=400))  # the round trip exceeds the lease
+    sim.world.run(GRACE_S + 1.5 * DELAY_S)
+    assert not get_state(sim, 1).peer.is_in_contact(sim.node(1).now)
+    assert not any(sim.checker.counts[cause] for cause in FenceCause)
+
+
 @pytest.mark.parametrize("doubt", ["stopped group", "lost pings", "outage", "local stall", "contact"])
 def test_owner_spares_the_standby(doubt: str) -> None:
     sim = start_with_deaf_standby()
-    sim.world.run(1)
+    sim.world.run(1.5)
     state = get_state(sim, 1)
     now_ns = sim.node(1).now
     assert fencing._find_causes(state, state.peer, now_ns)
