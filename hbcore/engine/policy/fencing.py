@@ -276,6 +276,8 @@ def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: i
     """
     if peer.state(now_ns) is not PeerState.ONE_WAY or not _can_owner_win(state) or _count_peer_groups(state, peer):
         return False
+    if group.definition.has_manual_failover:
+        return False  # the standby would not fence this node, and may have the replica
     if peer.echo_age_ns(state.encode_vote(state.node_name) - 1) < state.lease.deadtime_ns:
         return False  # it still hears this node, over a link whose round trip exceeds the lease
     if group.phase not in SERVING_PHASES or not has_stable_connectivity(decision_inputs(state, group, now_ns)):

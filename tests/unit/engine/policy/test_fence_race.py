@@ -90,6 +90,11 @@ def test_owner_fences_a_standby_that_has_stopped_hearing_it() -> None:
     assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
 
 
+def test_deaf_standby_of_a_manual_group_causes_no_fencing() -> None:
+    sim = start_with_deaf_standby(replace(PAIR, groups=(replace(PAIR.groups[0], takeover_delay_ns=MANUAL_TAKEOVER),)))
+    assert run_turns(sim, 2) == []
+
+
 def test_standby_goes_first_after_a_power_loss() -> None:
     sim = start()
     sim.node(1).power_off()
