@@ -12,6 +12,9 @@
 The controller probes and adopts resources, and starts, recovers, moves and stops the group. `reconcile` applies edits,
 an `OwnershipPolicy` decides whether this node owns the group, `placement` decides where it should run, and
 `GroupLifecycle` runs the operations of each phase in order. No resource starts unless `can_start_resources` allows it.
+
+A function that gates a step returns its obstacle, or "" if there is none. `find_obstacle` asks the gate at which a
+group stands, so the status shows the reason on which the engine acts.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import reconcile
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     ACTIVE_PHASES,
@@ -81,6 +84,27 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     queue_hooks(state, group)
     if group.restart or restart.is_unanswered(state, group):
         restart.advance_restart(state, group, now_ns, may_start=can_start_resources(state, group, now_ns))
+
+
+def find_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code of what keeps this node from starting or recovering the group; "" if it waits for nothing."""
+    if group.phase is GroupPhase.PROBING:
+        return group.environment.problem or Obstacle.PROBING_RESOURCES
+    if not group.is_owner:
+        obstacle = select_policy(state).find_ownership_obstacle(state, group, now_ns)
+        if obstacle == Obstacle.NEEDS_PROOF:
+            return fencing.find_proof_obstacle(state, group, now_ns)
+        if obstacle == Obstacle.LEFT_TO_PEER:
+            return fencing.find_failed_stop_obstacle(state, group, now_ns) or obstacle
+        return obstacle
+    if group.phase in UNSTARTED_PHASES:
+        if _must_wait_for_maintenance(state, group, now_ns):
+            return Blocker.MAINTENANCE
+        placement = choose_placement(state, group, now_ns)
+        return placement.code if placement.node is None else _find_start_obstacle(state, group, now_ns)
+    if group.phase is GroupPhase.STARTING or group.lifecycle.needs_recovery:
+        return _find_resource_obstacle(state, group, now_ns)
+    return ""
 
 
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
@@ -165,25 +189,39 @@ def _update_fault(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a resource of the group may start on this node now. Checked before every single start.
+    """True if a resource of the group may start on this node now. Checked before every single start."""
+    return group.is_owner and not _find_resource_obstacle(state, group, now_ns)
+
+
+def _find_resource_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why the owner may not start a resource now, or "".
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
     using the resources of an exclusive group. Nothing starts on a node that is being fenced, or that
     `all_fail: stop` or the group's home bars. An ordered dependent needs the services of its primary.
     """
-    return (
-        group.is_owner
-        and group.ownership.verified
-        and not state.is_being_fenced(state.node_name)
-        and not health.find_stop_reason(group)
-        and home.permits(state, group, state.node_name, now_ns)
-        and dependents.may_start(state, group)
-        and not find_exclusion_blocker(state, group, now_ns)
-        and group.environment.problem != Blocker.HOST_NOT_INSPECTED
-    )
+    if doubt := _find_ownership_doubt(state, group, now_ns):
+        return doubt
+    if state.is_being_fenced(state.node_name):
+        return Blocker.FENCING
+    if reason := health.find_stop_reason(group):
+        return reason
+    if not home.permits(state, group, state.node_name, now_ns):
+        return home.find_blocker(state, group, state.node_name, now_ns) or Blocker.NOT_HOME
+    if not dependents.may_start(state, group):
+        return Blocker.AFTER
+    if group.environment.problem == Blocker.HOST_NOT_INSPECTED:
+        return Blocker.HOST_NOT_INSPECTED
+    return _find_exclusion_blocker(state, group, now_ns)
 
 
-def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+def _find_ownership_doubt(state: EngineState, group: Group, now_ns: int) -> str:
+    if group.ownership.verified:
+        return ""
+    return select_policy(state).find_ownership_obstacle(state, group, now_ns) or Obstacle.OWNERSHIP_UNVERIFIED
+
+
+def _find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code of the reason why the group's resources may be in use by a live peer or another group, or "".
 
     Silent peers are the policy's concern: it does not grant ownership before it has accounted for them. A peer that
@@ -205,22 +243,34 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
     return ""
 
 
+def _find_start_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why the owner does not begin to start a group that is stopped or was found running, or ""."""
+    lifecycle = group.lifecycle
+    blocker = eligibility.find_start_blocker(state, group, now_ns)
+    if blocker and not _can_resume_monitoring(state, group, now_ns):
+        return blocker
+    if _awaits_edit(group):
+        return _find_exclusion_blocker(state, group, now_ns) or Blocker.CHANGE_PENDING
+    if not home.is_settled(state, group, now_ns):
+        return Obstacle.HOME_UNSETTLED
+    if lifecycle.fully_running:  # adopting it starts nothing, so it need not wait for the other nodes
+        return _find_ownership_doubt(state, group, now_ns)
+    if state.is_catching_up(now_ns):
+        return Obstacle.CATCHING_UP
+    return _find_resource_obstacle(state, group, now_ns)
+
+
+def _awaits_edit(group: Group) -> bool:
+    return group.lifecycle.has_obsolete or (group.lifecycle.has_deferred and not group.lifecycle.fully_running)
+
+
 def _start(state: EngineState, group: Group, now_ns: int) -> None:
-    """Begin starting a group that is stopped or was found running, if that is allowed now."""
-    if group.lifecycle.has_obsolete or (group.lifecycle.has_deferred and not group.lifecycle.fully_running):
-        return
-    if group.phase is GroupPhase.FOUND and group.lifecycle.failed:  # a failure expires only while the group is stopped
+    """Begin starting a group that is stopped or was found running, unless there is an obstacle."""
+    if group.phase is GroupPhase.FOUND and group.lifecycle.failed and not _awaits_edit(group):
+        # A failure expires only while the group is stopped.
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
-    if not home.is_settled(state, group, now_ns):
-        return
-    if state.is_catching_up(now_ns) and not group.lifecycle.fully_running:
-        return
-    # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
-    allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
-    if not allowed or not (
-        eligibility.is_eligible(state, group, now_ns) or _can_resume_monitoring(state, group, now_ns)
-    ):
+    if _find_start_obstacle(state, group, now_ns):
         return
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.

@@ -90,7 +90,7 @@ def test_every_engine_reason_has_a_message() -> None:
         reasons |= set(re.findall(r'return "([a-z][a-z-]+)"', text))
         reasons |= set(re.findall(r'Placement\([^)]*"([a-z-]+)"\)', text))
     text = (PACKAGE / "engine/policy/two_node.py").read_text(encoding="utf-8")
-    reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def explain_not_running") :]))
+    reasons |= set(blockers.Obstacle)
     reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
     reasons -= {"why-not"}
     assert reasons and not {r for r in reasons if f"why-{r}" not in CATALOG}

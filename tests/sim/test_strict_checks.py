@@ -373,7 +373,7 @@ def test_group_that_is_never_adopted(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_failed_stop_without_a_fence(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_fence_devices(replace(PAIR, groups=(replace(PAIR.groups[0], exclusive=True),))))
-    monkeypatch.setattr(fencing, "_find_cause", lambda *_: None)
+    monkeypatch.setattr(fencing, "_find_cause_or_obstacle", lambda *_: "")
     world.machines[0].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start", "stop"}))
     world.machines[0].kill_services()
     assert run(world, 100) == {"L1"}

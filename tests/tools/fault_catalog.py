@@ -4,13 +4,15 @@
 
 This writes docs/guide/troubleshooting.md. With WORD, it runs only the faults whose description contains it, and only
 prints the results. Each fault is real, and is repaired before the next one. A message counts as naming the cause if it
-matches the fault's `cause` pattern.
+matches the fault's `cause` pattern. The run also fails if a group stays down without its obstacle being shown, or if a
+dry run of an advised command is refused.
 """
 
 from __future__ import annotations
 
 import json
 import re
+import shlex
 import shutil
 import sys
 import tempfile
@@ -27,6 +29,7 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.common_faults import read_view
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster, until
+from tests.support.daemon.advice import Advice, extract_advice, is_unexplained, iter_advice
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/guide/troubleshooting.md"
@@ -38,6 +41,12 @@ groups:
       httpd: {monitor_interval: 1, start_timeout: 3, stop_timeout: 3, monitor_timeout: 3}
 """
 DIAGNOSIS_TIMEOUT_S, MONITOR_S = 15.0, 1.0
+EXPLANATION_TIMEOUT_S = 5.0
+# The advised commands that change the cluster, and have a dry run.
+CHANGE_COMMAND = re.compile(
+    r"online|standby|takeover|undo|maintenance o|node fence|fence confirm|config (apply|discard)"
+    r"|(group|resource) (start|stop|restart|move|unpin|cleanup|enable|disable|remove)"
+)
 HTTPD = "/etc/ha.d/resource.d/httpd"
 HA_CF, HARESOURCES, AUTHKEYS, YAML = (
     f"/etc/ha.d/{name}" for name in ("ha.cf", "haresources", "authkeys", "hbcore.yaml")
@@ -102,6 +111,7 @@ class Fault(NamedTuple):
         observer: The node on which the messages are read.
         command: The command whose output is read.
         undo: Additional cleanup, in the format of `inject`. The configuration files are always restored.
+        obstacles: If the observer shows a wanted group as down, the codes that its first reason may have.
     """
 
     kind: str
@@ -112,6 +122,7 @@ class Fault(NamedTuple):
     observer: str = "node1"
     command: tuple[str, ...] = ("hbctl", "status")
     undo: str = ""
+    obstacles: tuple[str, ...] = ()
 
 
 SYNTAX_ERROR = "echo Syntax error on line 12 of /etc/httpd.conf; exit 1"
@@ -131,22 +142,31 @@ RELOAD_KEYS = "pkill -HUP -x hbcored; sleep 3\n"
 SIGN_WITH_KEY_7 = (  # in two steps, because a node in contact with its peer refuses to skip one
     f"echo '7 sha256 {'7' * 32}' >>{AUTHKEYS}; {RELOAD_KEYS}" + edit_file(AUTHKEYS, "s/auth 1/auth 7/") + RELOAD_KEYS
 )
+WAIT_AFTER_MOVE = """hbctl group add 192.168.100.101 --name app --prefer node1 --yes
+hbctl constraint add app starts-after 192.168.100.100 --yes; hbctl group move app node2 --yes
+hbctl group stop app --yes; hbctl group stop 192.168.100.100 --yes; hbctl group start app --yes --no-wait"""
+START_FAILED = ("why-start-failed-here", "why-start-failed-peer")
+STOP_FAILED = ("group-blocked", "why-stop-fails")
 FAULTS = [
     Fault("service", "The service fails to start on both nodes.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
-          "Syntax error", BOTH),
+          "Syntax error", BOTH, obstacles=START_FAILED),
     Fault("service", "The service fails to start on node1.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
           "Syntax error"),
-    Fault("service", "The service crashes repeatedly.", write_httpd(status="exit 3"), "httpd failed", BOTH),
+    Fault("service", "The service crashes repeatedly.", write_httpd(status="exit 3"), "httpd failed", BOTH,
+          obstacles=START_FAILED),
     Fault("service", "The start script hangs.", write_httpd(start="sleep 60", status="exit 3"), "killed after 3 s",
-          BOTH),
+          BOTH, obstacles=START_FAILED),
     Fault("service", "The stop script fails.", write_httpd(stop="exit 1", status="echo running; exit 0")
-          + "hbctl standby --no-wait", "failed to stop"),
+          + "hbctl standby --no-wait", "failed to stop", obstacles=STOP_FAILED),
     Fault("service", "The stop script hangs.", write_httpd(stop="sleep 60", status="echo running")
-          + "hbctl standby --no-wait", "failed to stop"),
+          + "hbctl standby --no-wait", "failed to stop", obstacles=STOP_FAILED),
     Fault("service", "The script is missing on node2.", f"rm {HTTPD}", "script", "node2", "node2"),
     Fault("service", "The script is not executable on node2.", f"chmod -x {HTTPD}", "script", "node2", "node2"),
     Fault("service", "An operator stopped the group.", "hbctl group stop 192.168.100.100 --yes", "stopped by operator"),
     Fault("service", "An operator moved the group.", "hbctl group move 192.168.100.100 node2 --yes", "by operator"),
+    Fault("service", "A moved group starts after one that is stopped.", WAIT_AFTER_MOVE, "waiting for 192.168.100.100",
+          command=("hbctl", "group", "show", "app"), undo="hbctl group remove app --yes",
+          obstacles=("why-waits-for-group",)),
     Fault("service", "The node is in standby.", "hbctl standby --yes", "in standby"),
     Fault("service", "The service's init script is enabled at boot.", ENABLE_AT_BOOT, "enabled at boot",
           undo="rm -r /etc/rc3.d /etc/ha.d/resource.d/httpd"),
@@ -224,7 +244,7 @@ FAULTS = [
     Fault("disk", "The mount point is missing.", MOUNT.format("/no/where"), "/no/where", command=("hbctl", "doctor")),
     Fault("port", "Another program uses the heartbeat port.", OCCUPY_PORT + relaunch(), "694",
           "node2", "node2",
-          undo="pkill python3"),
+          undo="pkill python3", obstacles=("why-vip-answers",)),
     Fault("port", "The firewall blocks TCP connections from the peer.", block_port(694, "tcp"), "firewall",
           observer="node2", command=("hbctl", "doctor"), undo=UNBLOCK),
     Fault("port", "keepalived is also running.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
@@ -233,11 +253,12 @@ FAULTS = [
 
 
 class Diagnosis(NamedTuple):
-    """The first message from the fault's command, and the first finding of `hbctl doctor`."""
+    """The first message from the fault's command, the first finding of `hbctl doctor`, and `list_flaws`."""
 
     fault: Fault
     first_message: str
     doctor_finding: str
+    flaws: Sequence[str] = ()
 
 
 def main(keyword: str = "") -> int:
@@ -256,7 +277,7 @@ def main(keyword: str = "") -> int:
                 print(*rows[-1][1:], format_cause_sources(rows[-1]), sep="\n    ", end="\n\n", flush=True)
     if not keyword:
         PAGE.write_text("\n".join(render_page(rows)) + "\n")
-    return 1 if "NEITHER" in map(format_cause_sources, rows) else 0
+    return 1 if "NEITHER" in map(format_cause_sources, rows) or any(row.flaws for row in rows) else 0
 
 
 def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
@@ -269,8 +290,39 @@ def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
     while not re.search(fault.cause, message := read_first_message(cluster, fault)) and time.monotonic() < deadline:
         time.sleep(0.5)
     doctor_output = run_shell(cluster, fault.observer, "hbctl doctor")
+    deadline = time.monotonic() + EXPLANATION_TIMEOUT_S
+    while (flaws := list_flaws(cluster, fault, message)) and time.monotonic() < deadline:
+        time.sleep(0.5)
     restore_cluster(cluster, fault, config)
-    return Diagnosis(fault, message, _extract_first_finding(doctor_output, "no problems found"))
+    return Diagnosis(fault, message, _extract_first_finding(doctor_output, "no problems found"), flaws)
+
+
+def list_flaws(cluster: Cluster, fault: Fault, message: str) -> list[str]:
+    """Describe each down group with a wrong reason, and each refused command that the status or `message` advises."""
+    try:
+        status, events = read_view(cluster, fault.observer)
+    except OSError:  # the fault has stopped this daemon
+        return []
+    flaws = []
+    for group in status.groups:
+        code = group.reasons[0].code if group.reasons else "no reason"
+        if is_unexplained(group) or (group.is_down and code not in fault.obstacles):
+            flaws.append(f"WRONG REASON: {group.display_name} is {group.state} with {code}")
+    for advice in (*iter_advice(status, events), *extract_advice(message, "")[:1]):
+        if refusal := find_refusal(cluster, fault, advice):
+            flaws.append(f"REFUSED: `hbctl {advice.command}`: {refusal}")
+    return flaws
+
+
+def find_refusal(cluster: Cluster, fault: Fault, advice: Advice) -> str:
+    """Return the output of a failed dry run of the advised command, or ""."""
+    if not CHANGE_COMMAND.match(advice.command):
+        return ""
+    if advice.command.startswith("fence confirm") and not fault.inject.startswith("lab:power_off"):
+        return ""  # it is advised only for a node that is off
+    node = next((node for node, host in HOST.items() if host == advice.node), fault.observer)
+    result = cluster.hbctl(node, *shlex.split(advice.command), "--dry-run")
+    return result.out + result.err if result.code else ""
 
 
 def read_first_message(cluster: Cluster, fault: Fault) -> str:
@@ -278,7 +330,7 @@ def read_first_message(cluster: Cluster, fault: Fault) -> str:
         text = run_shell(cluster, fault.observer, " ".join(fault.command))
         if fault.command == ("hbctl", "events"):  # an administrator reads the newest event first
             return next((line for line in reversed(text.splitlines()) if re.search(fault.cause, line)), "-")
-        lines = [line for line in text.splitlines() if "note: " not in line]
+        lines = [line for line in map(str.strip, text.splitlines()) if "note: " not in line]
         return next((line for line in lines if re.search(fault.cause, line)), lines[0] if lines else "-")
     try:
         return extract_status_message(*read_view(cluster, fault.observer))

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, check_trial, local_change, two_versions
+from hbcore.admin.change import changeset, check_trial, dependent_storage, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -245,7 +245,7 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     undo_id = str(version.number) if draft.needs_commit and draft.undo_record else ""
     if (rollout := draft.rollout) is None:
         result = _load_locally(draft, version, on_progress, wait=context.wait)
-        return msgspec.structs.replace(result, undo_id=undo_id)
+        return _offer_undo(draft, result, undo_id)
     refusal = None
     loaded_on: list[str] = []
     try:
@@ -266,9 +266,21 @@ def _apply(draft: Changeset, context: AdminContext, on_progress: ProgressCallbac
     messages += [make_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
     digest = draft.validations[rollout.local_node].config_digest
     number = version.number if draft.needs_commit else 0
-    return ApplyResult(
-        changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages, undo_id=undo_id
-    )
+    result = ApplyResult(changed=True, refusal=refusal, version=number, config_digest=digest, messages=messages)
+    return _offer_undo(draft, result, undo_id)
+
+
+def _offer_undo(draft: Changeset, result: ApplyResult, undo_id: str) -> ApplyResult:
+    """Add the undo ID, unless the undo would be refused. A change that has failed then says how to revert it."""
+    if not undo_id:
+        return result
+    obstacle = dependent_storage.find_error(parse_draft(draft.after), parse_draft(draft.before))
+    if obstacle is None:
+        return msgspec.structs.replace(result, undo_id=undo_id)
+    if result.refusal is None:
+        return result
+    advice = make_message("undo-needs-storage", reason=obstacle.coded)
+    return msgspec.structs.replace(result, messages=[*result.messages, advice])
 
 
 def _describe_result(draft: Changeset, version: ConfigVersion, loaded_on: list[str]) -> list[Message]:

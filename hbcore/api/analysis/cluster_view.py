@@ -240,7 +240,7 @@ class _GroupMerger:
                 self._merge_resource(known, reported, owner)
                 for known, reported in zip(group.resources, own.resources, strict=True)
             ],
-            reasons=own.reasons,
+            reasons=[*own.reasons, *self._collect_fence_obstacles(group)],
             since=owner.to_optional_local_time(own.since),
             failback=own.failback,
             failover_blocker=blocker or group.failover_blocker,
@@ -274,7 +274,15 @@ class _GroupMerger:
             if own is not None and status.node not in witnesses and _is_same_state(own, group):
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
-        return list(reasons.values()) or group.reasons
+        reasons.pop("why-left-to-peer", None)  # that peer has the reason
+        # These do not explain why the other nodes do not start the group.
+        ranks = {"why-standby-here": 1, "why-not-home": 2}
+        return sorted(reasons.values(), key=lambda reason: ranks.get(reason.code, 0)) or group.reasons
+
+    def _collect_fence_obstacles(self, group: GroupStatus) -> list[Message]:
+        """Return why a blocked owner is not fenced, which only the other nodes know."""
+        reasons = self._collect_reasons(group) if group.state == "blocked" else []
+        return [reason for reason in reasons if reason.code == "why-peer-needed"]
 
     def _collect_last_served(self, group: GroupStatus) -> list[LastServed]:
         """Return each node's own entry. That of a node with another configuration may be about other resources."""

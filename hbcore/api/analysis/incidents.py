@@ -63,6 +63,7 @@ _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-a
 _DEFERRED_TAKEOVERS = ("why-home-absent", "why-home-unconfirmed", "why-takeover-scheduled")
 # The remedies of these alarms override a protection, on the condition that the lost nodes are off.
 _OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
+_STEPS_THAT_NEED_QUORUM = ("step-end-maintenance", "step-fix-and-restart")
 _FENCING_FAILURES = ("alarm-fence-failed", "pcmk-alarm-not-fenced")  # codes of texts, not of alarms
 # The causes that keep a node from taking over, which explains why a group has no redundancy.
 _LOST_STANDBY_CAUSES = ("node-stopped", "node-joining", "standby", "maintenance", "disk", "disk-lock", "no-carrier")
@@ -673,6 +674,11 @@ class _Narrator:
         actions = [story.action]
         if (restoration := self._advise_on_override(story)) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
+        if self._is_refused_in_maintenance(story, actions[0]):
+            step = coded("step-after-maintenance", step=actions[0].text)
+            actions[0] = replace(actions[0], text=_to_message(step), command="", action=None)
+        if (prerequisite := self._advise_on_prerequisite(story, actions[0])) is not None:
+            actions.insert(0, prerequisite)
         return Incident(
             key=self._draft.key,
             kind=story.kind,
@@ -753,6 +759,39 @@ class _Narrator:
         command = format_action(action, self._status.display_names)
         return replace(story.action, text=_to_message(text), command=command, action=action)
 
+    def _is_refused_in_maintenance(self, story: _Story, action: NextAction) -> bool:
+        """True if the action is a command for a group in maintenance, other than the cleanup of a failed stop."""
+        if action.action is None or self._status.is_pacemaker or story.kind == "stop-failed":
+            return False
+        group = self._cluster.groups.get(action.action.group or "")
+        return group is not None and group.maintenance != "off"
+
+    def _advise_on_prerequisite(self, story: _Story, action: NextAction) -> NextAction | None:
+        """Return what must be done first, if the cluster would refuse the action's command now."""
+        is_change = story.kind == "change-incomplete"
+        if not self._status.quorum.quorate and (is_change or action.text.code in _STEPS_THAT_NEED_QUORUM):
+            absent = [node for node in self._cluster.nodes if node not in self._cluster.reachable]
+            return self._advise("restore-nodes", node=", ".join(absent) or "-")
+        alarms = (alarm for alarm in self._alarms if alarm.code == "alarm-change-incomplete")
+        refusal = next(filter(None, (get_argument(alarm.coded, "reason") for alarm in alarms)), "")
+        if not is_change or not refusal:
+            return None
+        if _get_nested_code(refusal) != "change-node-unreachable":
+            return NextAction(text=_to_message(refusal))
+        node = _get_name(refusal, "node")
+        if not self._may_confirm_off(node):
+            return self._advise("restore-nodes", node=node)
+        return self._advise("restore-or-confirm", action=Action(verb="fence", node=node, confirm_off=True), node=node)
+
+    def _may_confirm_off(self, node: str) -> bool:
+        """True if this is a server that has lost the node, and has no sign that it is running."""
+        nodes = self._cluster.nodes
+        if node not in nodes or nodes[node].contact != "lost" or nodes[self._status.node].witness:
+            return False
+        if any(node in partition.nodes for partition in self._status.other_partitions):
+            return False
+        return not any(get_alarm_kind(alarm.code).is_peer_alive for alarm in self._status.alarms)
+
     def _list_further_steps(self, actions: Sequence[NextAction]) -> list[Message]:
         """Return the secondary actions, and each alarm's remedy unless an action already covers it."""
         steps = []
@@ -765,6 +804,8 @@ class _Narrator:
         is_lost_node_running = self._silent_nodes != self._draft.lost
         for finding in self._findings:
             if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
+                continue
+            if finding.code in _DEFERRED_TAKEOVERS and finding.group in self._unstartable_groups:
                 continue
             remedy = find_remedy(finding.problem.coded)
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
@@ -944,6 +985,12 @@ class _Narrator:
         heard.update(item.reporter for item in self._findings if CAUSES[item.kind.cause].scope == "contact")
         return [node for node in self._draft.lost if node not in heard]
 
+    @cached_property
+    def _unstartable_groups(self) -> set[str]:
+        """The groups whose failover awaits an approval that would be refused, because no node could start them."""
+        deferred = (item for item in self._findings if item.code in _DEFERRED_TAKEOVERS)
+        return {item.group for item in deferred if get_argument(item.problem.coded, "reason")}
+
     def _has_sign_of_life(self) -> bool:
         """True if a probe, or a comparison of the nodes' statuses, has found one of the lost nodes running."""
         is_compared = not self._codes.isdisjoint(("split-partition", "split-partial-partition"))
@@ -1020,7 +1067,8 @@ class _Narrator:
 
     def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:
         """Return the advice for nodes that may be off, if no group waits for a proof of that. `node` lists them."""
-        if deferred := [item.group for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group]:
+        waiting = (item for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group)
+        if deferred := [item.group for item in waiting if item.group not in self._unstartable_groups]:
             group = self._cluster.groups[deferred[0]]
             action = Action(verb="group-start", group=group.name)
             return self._advise("start-group", action=action, node=node, group=group.display_name)

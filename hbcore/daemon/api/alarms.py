@@ -38,7 +38,8 @@ from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import dependents, health, home
+from hbcore.engine.operator import planner
+from hbcore.engine.policy import admission, dependents, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
@@ -284,7 +285,9 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     if stop is not None and stop.value and stop.reason == SUSPENSION_REASON and not group.is_removed:
         alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
     if state.is_omitted(name):
-        alarm("alarm-change-incomplete", name, group=display_name)
+        refusal = admission.check_peers(state, {state.config.version}, now_ns)  # of the version that would complete it
+        reason = coded(refusal.code, **refusal.args) if refusal else ""
+        alarm("alarm-change-incomplete", name, group=display_name, reason=reason)
     if state.maintenance_of(name) is not None:
         code, args = describe_maintenance(state, group, now_ns)
         alarm(code, name, **args)
@@ -344,7 +347,11 @@ def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
     if code == "one-way" and state.peer.is_late(now_ns):
         return  # the peer has fallen silent, and its last echo expires before the deadtime
     if f"why-{code}" in ALARMS:
-        alarm(f"why-{code}", group.name, **build_reason_args(state, group, inputs, now_ns))
+        args = build_reason_args(state, group, inputs, now_ns)
+        awaits_approval = code in (Blocker.HOME_ABSENT, Blocker.HOME_UNCONFIRMED, Blocker.TAKEOVER_SCHEDULED)
+        if awaits_approval and not planner.can_fail_over(state, group, now_ns):
+            args["reason"] = coded("why-cannot-start-yet")  # the incident then does not advise the approval
+        alarm(f"why-{code}", group.name, **args)
 
 
 def _add_unknown_state_alarm(

@@ -417,7 +417,8 @@ class DaemonBackend:
         if command.verb is CommandVerb.UNDO:
             return Command(command.verb, restore=restore)
         if command.group not in self._engine.state.groups:  # it may be a display name
-            ids = {group.display_name: group.name for group in config.groups}
+            active = (group.definition for group in self._engine.state.groups.values())  # includes removed groups
+            ids = {group.display_name: group.name for group in (*active, *config.groups)}
             command = replace(command, group=ids.get(command.group, command.group))
         for node in (action.node, *action.also):
             if node and node not in config.nodes:

@@ -1,4 +1,4 @@
-"""Explain from the engine's state where a group runs, or why it does not. The status and the alarms share this."""
+"""Turn the reasons that the engine's decisions return into messages. The status and the alarms share this."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import GroupState
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import controller, reconcile
-from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, home, influence, maintenance
-from hbcore.engine.policy.placement import FAILBACK_TARGET_CODES, choose_placement, find_failback_target
+from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
@@ -38,7 +38,24 @@ GROUP_STATES: dict[GroupRunState, GroupState] = {
 # The group's owner is lost, but has not stopped it.
 STILL_SERVED_CODES = ("vip-answers", "left-blocked", Blocker.STILL_ANSWERS)
 # These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
-TAKEOVER_PROGRESS_CODES = ("why-fencing", "why-grace-period", "why-initdead", "why-vote-pending", "why-probing")
+TAKEOVER_PROGRESS_CODES = (
+    "why-fencing",
+    "why-grace-period",
+    "why-initdead",
+    "why-vote-pending",
+    "why-probing",
+    "why-left-to-peer",
+    "why-fencing-no-successor",
+)
+_AWAITS_OTHER_NODES = (
+    Blocker.WITNESS,
+    Obstacle.LEFT_TO_PEER,
+    Obstacle.FENCING,
+    Obstacle.GRACE_PERIOD,
+    Obstacle.NEEDS_PROOF,
+    Obstacle.NO_SUCCESSOR,
+    Obstacle.SUCCESSORS_IN_STANDBY,
+)
 
 
 def get_maintenance_stage(state: EngineState, group: Group, now_ns: int) -> Literal["", "pending", "on", "ending"]:
@@ -121,7 +138,8 @@ def group_message_args(
         # A plan gives "node" and "peer" other meanings, but a blocker about DRBD is always about the local replica.
         "replica_node": state.node_name,
         "partner_node": next((node for node in group.definition.prefer if node != state.node_name), "-"),
-        "previous_owner": group.election.vote or group.election.unlisted_node,
+        "previous_owner": group.election.vote or group.election.unlisted_node or peer,
+        "blocked": abbreviate_names(state.blocked_nodes(group)) or "-",
         "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
@@ -179,8 +197,10 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     """Return the messages that explain why the group runs on this node, or why it does not."""
     args = build_reason_args(state, group, inputs, now_ns)
 
-    def explain(codes: Iterable[str]) -> list[Message]:
-        return [make_message(f"why-{code}", **args) for code in codes]
+    def explain(code: str) -> list[Message]:
+        if code == Blocker.STOPPED and state.is_omitted(group.name):
+            code = Blocker.OMITTED  # `hbctl group start` would be refused
+        return [make_message(f"why-{code}", **args)] if code else []
 
     if blocking := dependents.find_blocking(state, group):
         return [make_message("blocked-by-dependent", dependent=blocking.definition.display_name, **args)]
@@ -189,37 +209,39 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     if group.phase is GroupPhase.SUSPENDED:
         return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
-        stopping = make_message(
-            "stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args
-        )
+        cause, _ = group.lifecycle.stop_reason
+        is_lifted = cause == Blocker.STOPPED and state.is_wanted(group.name)  # the advice to start it is obsolete
+        reason = coded(f"cause-{cause}") if is_lifted else coded(f"why-{cause}", **args)
+        stopping = make_message("stopping-because", reason=reason, **args)
         if any(member.stop_failures for member in group.lifecycle.resources):
             return [make_message("why-stop-fails", **args), stopping]
         return [stopping, *_explain_awaited_dependents(state, group)]
     pending = [*_explain_awaited_dependents(state, group), *explain_pending_change(state, group, now_ns)]
     if group.is_removed:
         return pending
+    is_down = get_group_run_state(state, group, location, now_ns) in ("stopped", "failed", "unknown")
     displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
-    pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
+    pin = [make_message("why-pinned-elsewhere", **args)] if displaced and not is_down else []
     for primary in dependents.list_primaries(state, group):
         if primary.configured.has_disabled_service and state.is_enabled(group.name):
             return [make_message("why-primary-disabled", other=primary.definition.display_name), *pending]
     if not group.is_owner:
         failed_peer = _explain_failed_peer(state, group, location, inputs, now_ns)
-        return [*explain(_list_standby_codes(state, group, location, now_ns)), *failed_peer, *pending, *pin]
-    codes = _list_owner_codes(state, group, now_ns)
-    if any(code in FAILBACK_TARGET_CODES for code in codes):
-        args["preferred_node"] = find_failback_target(state, group, now_ns)
-    reasons = [*pending, *explain(codes), *pin]
+        code = _find_standby_reason(state, group, location, now_ns)
+        if code == Obstacle.LEFT_TO_PEER and (pending or not is_down):
+            code = ""
+        return [*explain(code), *failed_peer, *pending, *pin]
+    code = explain_not_running(state, group, now_ns)
+    if not code:
+        placement = choose_placement(state, group, now_ns)
+        code = placement.code
+        if placement.awaited:
+            args = group_message_args(state, group, inputs.failures, now_ns, placement.awaited)
+            args["preferred_node"] = placement.awaited
+    reasons = [*pending, *explain(code), *pin]
     if group.decision == "O7":
         reasons.append(make_message("why-alone-no-ping-target", **args))
     return reasons
-
-
-def _list_voters(state: EngineState, group: Group, node: str, now_ns: int) -> list[str]:
-    """Return the live peers that vote for `node` as the group's owner."""
-    live = state.live_peers(now_ns)
-    vote = state.encode_vote(node)
-    return [name for name, report in state.peer_reports(group).items() if name in live and report.vote == vote]
 
 
 def _explain_awaited_dependents(state: EngineState, group: Group) -> list[Message]:
@@ -227,25 +249,17 @@ def _explain_awaited_dependents(state: EngineState, group: Group) -> list[Messag
     return [make_message("why-awaits-dependents", dependents=_format_groups(state, names))] if names else []
 
 
-def _list_owner_codes(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    """Return why this node owns the group or, if it still waits to start it, what it waits for."""
-    code = choose_placement(state, group, now_ns).code
-    waits = group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) or group.lifecycle.needs_recovery
-    if waits and state.is_enabled(group.name):
-        code = controller.find_exclusion_blocker(state, group, now_ns) or code
-    return [code] if code else []
-
-
-def _list_standby_codes(state: EngineState, group: Group, location: str, now_ns: int) -> list[str]:
-    """Return why this node does not run the group."""
+def _find_standby_reason(state: EngineState, group: Group, location: str, now_ns: int) -> str:
+    """Return why this non-owner does not run the group, or "" if that needs no explanation."""
     code = explain_not_running(state, group, now_ns)
-    if location in state.peers:
-        if not code and state.pinned_node(group.name) == location:
-            code = "pinned"
-        code = code or eligibility.find_local_blocker(state, group, now_ns)
-        if code in (Blocker.WITNESS, Blocker.NOT_HOME):
-            code = ""  # nobody expects the group here
-    return [code] if code and code != Blocker.NOT_LEADER else []  # `explain_leader_checks` covers that
+    is_active = get_group_run_state(state, group, location, now_ns) in ("starting", "started")
+    if code == Obstacle.LEFT_TO_PEER:
+        if is_active and state.pinned_node(group.name) == location:
+            return "pinned"
+        code = eligibility.find_local_blocker(state, group, now_ns) or code  # why the peer cannot hand it over
+    if code in (Blocker.WITNESS, Blocker.NOT_HOME) and location:
+        return Obstacle.LEFT_TO_PEER  # nobody expects the group here
+    return "" if code == Blocker.NOT_LEADER else code  # `explain_leader_checks` covers that
 
 
 def _explain_failed_peer(
@@ -265,35 +279,18 @@ def explain_leader_checks(group: Group) -> list[Message]:
 
 
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
-    code = controller.select_policy(state).explain_not_running(state, group, now_ns)
+    """Return the code of the engine's obstacle, or of a more specific message for it."""
+    code = controller.find_obstacle(state, group, now_ns)
     # No node is fenced for a group whose takeover has to wait.
-    if code in ("", Blocker.WITNESS, "fencing", "grace-period", "waits-for-fencing") and state.is_enabled(group.name):
+    if code in _AWAITS_OTHER_NODES and state.is_enabled(group.name):
         if delayed_takeover.is_waiting(state, group, now_ns):
             return Blocker.TAKEOVER_SCHEDULED
         if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
             return blocker
-    if code in ("fencing", "grace-period"):
-        code = _find_fencing_obstacle(state, group, now_ns) or code
-    is_unproven = code in ("vip-answers", "host-answers", "waits-for-fencing")
+    is_unproven = code in (Obstacle.ADDRESS_ANSWERS, Obstacle.HOST_ANSWERS, Obstacle.NEEDS_PROOF)
     if is_unproven and any(has_left_blocked(state, peer, group, now_ns) for peer in state.peers.values()):
         return "left-blocked"
     return code
-
-
-def _find_fencing_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return why no node is going to fence the group's lost owner, or "". Only one that could run the group does."""
-    owner = group.election.vote if state.uses_majority else state.peer.name
-    if state.is_being_fenced(owner):
-        return ""
-    live = {state.node_name, *state.live_peers(now_ns)}
-    survivors = [node for node in group.definition.prefer if node in live and node != owner]
-    if survivors and all(map(state.is_standby, survivors)):
-        return "fencing-awaits-online"
-    if state.uses_majority and state.node_name not in survivors:
-        has_accounted = any(report.located for node, report in state.peer_reports(group).items() if node in survivors)
-        if has_accounted and set(survivors).isdisjoint(_list_voters(state, group, owner, now_ns)):
-            return "waits-for-fencing"  # the servers saw a shutdown that this node has missed
-    return ""
 
 
 def has_left_blocked(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

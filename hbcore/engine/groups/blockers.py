@@ -71,6 +71,47 @@ class Blocker(StrEnum):
     PEER_REPLICA_NOT_IN_SYNC = "peer-replica-not-in-sync"
 
 
+class Obstacle(StrEnum):
+    """What a claim, a start or a fence waits for, other than a `Blocker`. Each value has a message `why-VALUE`."""
+
+    PROBING_RESOURCES = "probing-resources"
+    STOPPING = "stopping"
+    CATCHING_UP = "catching-up"  # see `EngineState.is_catching_up`
+    HOME_UNSETTLED = "home-unsettled"  # see `home.is_settled`
+    OWNERSHIP_UNVERIFIED = "ownership-unverified"
+    LEFT_TO_PEER = "left-to-peer"  # a live peer owns the group, or may claim it first
+    CLAIMING = "claiming-now"
+    # Two nodes.
+    INITDEAD = "initdead"
+    UNREADABLE = "unreadable"
+    ONE_WAY = "one-way"
+    PROBING_ADDRESS = "probing"
+    ADDRESS_ANSWERS = "vip-answers"
+    ADDRESS_FOREIGN = "vip-foreign"
+    HOST_ANSWERS = "host-answers"
+    PING_TARGET_LOST = "ping-target-lost"
+    PING_TARGET_UNSTABLE = "ping-target-unstable"
+    NODE_LIST_DIFFERS = "node-list-differs"
+    TIMING_UNCONFIRMED = "timing-unconfirmed"
+    PEER_STOPPING = "waits-for-stop"
+    PEER_CLAIMS = "peer-claim"
+    LESS_PREFERRED = "less-preferred-waits"
+    # Majority mode.
+    NO_MAJORITY = "no-majority"
+    ABSTAINING = "vote-pending"
+    TOO_FEW_VOTES = "too-few-votes"
+    OWNER_MAY_SERVE = "owner-may-serve"
+    # The proof that a lost owner is off.
+    NEEDS_PROOF = "waits-for-fencing"
+    GRACE_PERIOD = "grace-period"
+    FENCING = "fencing"
+    SUCCESSORS_IN_STANDBY = "fencing-awaits-online"
+    NO_SUCCESSOR = "fencing-no-successor"
+    # A stop has failed on a live peer.
+    PEER_BLOCKED = "peer-blocked"
+    PEER_NEEDED = "peer-needed"  # it is not fenced, because the cluster cannot do without it
+
+
 # Codes reported in GroupEnvironment.problem.
 DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason to stop the group
 EDITED_HERE = "edited-here"  # hbcored started with an uncommitted edit of the exclusive group

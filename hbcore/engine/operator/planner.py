@@ -85,6 +85,8 @@ MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the tar
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
 NOTHING_TO_CLEAN = "nothing-to-clean"
 CLUSTER_VERBS = (*MAINTENANCE_VERBS, CommandVerb.UNDO)  # without a node or group, these concern the whole cluster
+# The approval of a failover lifts these blockers, or leads to their end.
+FAILOVER_IGNORES = frozenset({Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS})
 # These cannot succeed without quorum.
 QUORUM_VERBS = (
     CommandVerb.TAKEOVER,
@@ -888,7 +890,7 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
     unbound = home.assume_unbound(state, (group.name for group in groups))
     steps: list[PlanStep] = []
     returns = []
-    ignored = {Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS}
+    ignored = set(FAILOVER_IGNORES)
     if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
         ignored |= CONSTRAINT_BLOCKERS
     for group in groups:
@@ -904,6 +906,13 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
     expected = tuple((group.name, node) for group in groups)
     plan = CommandPlan(command, tuple(dict.fromkeys(steps)), returns=tuple(returns), expected=expected)
     return _add_homes(unbound, plan, dict(expected))
+
+
+def can_fail_over(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if some node could start the group if an operator approved its failover now."""
+    unbound = home.assume_unbound(state, [group.name])
+    nodes = group.definition.prefer
+    return not all(eligibility.find_blocker(unbound, node, group, now_ns, FAILOVER_IGNORES) for node in nodes)
 
 
 def _choose_failover_node(state: EngineState, group: Group, now_ns: int) -> str:

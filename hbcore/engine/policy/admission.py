@@ -70,7 +70,7 @@ def find_refusal(
         return None
     leftovers = list(_iter_local_leftovers(state, groups))
     if not local_only:
-        if refusal := _check_peers(state, {state.config.version, *superseded}, now_ns):
+        if refusal := check_peers(state, {state.config.version, *superseded}, now_ns):
             return refusal
         leftovers += _iter_peer_leftovers(state, now_ns)
     elif _runs_older_version(state, now_ns):
@@ -137,7 +137,7 @@ def find_frozen_change(state: EngineState, definitions: Iterable[GroupDef], vote
     return ""
 
 
-def _check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns: int) -> Refusal | None:
+def check_peers(state: EngineState, versions: Collection[ConfigVersion], now_ns: int) -> Refusal | None:
     """Refuse unless a majority has one of the `versions`, and so does every server that may run something."""
     for peer in state.server_peers:
         if off.is_departure_in_doubt(state, peer, now_ns):

@@ -52,9 +52,14 @@ def find_peer_blocker(state: EngineState, group: Group, now_ns: int) -> str:
 
 
 def is_eligible(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
+    """True if nothing blocks a start on this node."""
+    return not find_start_blocker(state, group, now_ns)
+
+
+def find_start_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    """Like `find_local_blocker`, but standby is ignored if every peer is in standby too."""
     all_in_standby = all(find_blocker(state, node, group, now_ns) == Blocker.PEER_STANDBY for node in state.peers)
-    return not find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
+    return find_local_blocker(state, group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
 
 def counts_as_stable(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:

@@ -23,7 +23,7 @@ from enum import StrEnum
 
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import off, quorum
@@ -240,33 +240,39 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
 
 
 def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
-    return [(group, cause) for group in state.groups.values() if (cause := _find_cause(state, peer, group, now_ns))]
+    verdicts = ((group, _find_cause_or_obstacle(state, peer, group, now_ns)) for group in state.groups.values())
+    return [(group, verdict) for group, verdict in verdicts if isinstance(verdict, FenceCause)]
 
 
-def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
-    """Return why the peer keeps a group that needs fencing from running, provided that this node could run it."""
+def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | str:
+    """Return why this node must fence the peer for the group, or else the obstacle; "" if fencing would not help."""
     if not state.needs_off_proof(group) or state.maintenance_of(group.name) is not None:
-        return None
+        return ""
     if replication.needs_fencing(state, group, peer, now_ns):
         return FenceCause.REPLICA
     if _is_deaf_standby(state, peer, group, now_ns):
         return FenceCause.DEAF_STANDBY
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
-        return None
-    cause = None
+        return Obstacle.GRACE_PERIOD
     if _is_blocked_on(state, peer, group, now_ns):
-        cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
-    elif state.has_grace_expired(peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
+        if not _is_expendable(state, peer, now_ns):
+            return Obstacle.PEER_NEEDED
+        cause = FenceCause.STOP_FAILED
+    elif not state.has_grace_expired(peer, group, now_ns):
+        return Obstacle.GRACE_PERIOD
+    elif _may_be_running_on(state, peer, group, now_ns):
         cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
-    if cause is None or not _is_wanted_here(state, peer, group, now_ns):
-        return None
+    else:
+        return ""
+    if blocker := _find_takeover_blocker(state, peer, group, now_ns):
+        return blocker
     # This node could not start the group either. Of two copies that do not stop, however, one must go.
     if group.lifecycle.is_precautionary_stop or (
         group.phase is GroupPhase.BLOCKED and cause is not FenceCause.STOP_FAILED
     ):
-        return None
+        return Obstacle.STOPPING
     # With manual failover, a node that is heard may still be sending its last writes. An operator decides its fate.
-    return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else None
+    return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else ""
 
 
 def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -286,10 +292,10 @@ def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: i
     return min(peer.heard_for_ns(now_ns), now_ns - state.membership.observing_since_ns) >= peer.grace_ns
 
 
-def _is_wanted_here(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if this node could run the group once the peer is fenced."""
+def _find_takeover_blocker(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
+    """Return why this node could not run the group even if the peer were fenced, or ""."""
     ignored = NOT_STOPPED_BLOCKERS | {Blocker.OMITTED} | _list_lifted_constraints(state, peer, group, now_ns)
-    return not eligibility.find_local_blocker(state, group, now_ns, ignored)
+    return eligibility.find_local_blocker(state, group, now_ns, ignored)
 
 
 def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> set[Blocker]:
@@ -303,7 +309,7 @@ def _list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, n
     if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
         return {Blocker.TOGETHER}
     is_held_up = bool(group.primaries) and peer.name in state.blocked_nodes(primary)
-    if is_held_up and _is_wanted_here(state, peer, primary, now_ns):
+    if is_held_up and not _find_takeover_blocker(state, peer, primary, now_ns):
         return {Blocker.TOGETHER, Blocker.AFTER}
     return set()
 
@@ -408,6 +414,58 @@ def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int)
     return group.address_probe.address_status(now_ns) is VipStatus.PEER
 
 
+# -- Obstacles ---------------------------------------------------------------------------------------------------------
+
+
+def find_proof_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why the group's lost owner has not been fenced yet. NEEDS_PROOF means that no node is going to do so."""
+    owner = state.peers[group.election.vote] if state.uses_majority else state.peer
+    if state.is_witness and quorum.count_voters(state, now_ns) < state.majority:
+        return Obstacle.NO_MAJORITY  # it accepts a confirmation only if a server has probed the owner
+    if owner.name not in state.config.fenceable_nodes or owner.fence_attempt.error:
+        return Obstacle.NEEDS_PROOF
+    if state.uses_majority and not owner.unreachable_since_ns:  # no majority has lost it, so no grace period runs
+        return Obstacle.NEEDS_PROOF
+    verdict = _find_cause_or_obstacle(state, owner, group, now_ns)
+    if isinstance(verdict, FenceCause) or state.is_being_fenced(owner.name):
+        return Obstacle.FENCING
+    if not verdict:
+        return Obstacle.NEEDS_PROOF
+    if blocker := _find_takeover_blocker(state, owner, group, now_ns):
+        return _infer_peers_obstacle(state, owner, group, blocker, now_ns)
+    return verdict
+
+
+def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blocker: str, now_ns: int) -> str:
+    """Like `find_proof_obstacle`, on a node that does not fence because of `blocker`. Heartbeats carry no obstacles."""
+    live = {state.node_name, *state.live_peers(now_ns)}
+    survivors = [node for node in group.definition.prefer if node in live]
+    if survivors and all(map(state.is_standby, survivors)):
+        return Obstacle.SUCCESSORS_IN_STANDBY
+    ignored = {Blocker.PEER_NOT_READY}  # a node that waits for this very fencing reports that
+    reports = [
+        report
+        for node, report in state.peer_reports(group).items()
+        if node in survivors and not eligibility.find_blocker(state, node, group, now_ns, ignored)
+    ]
+    if not reports or not state.is_wanted(group.name):
+        return Obstacle.NO_SUCCESSOR if blocker == Blocker.WITNESS else blocker
+    vote = state.encode_vote(owner.name)
+    if any(report.located for report in reports) and all(report.vote != vote for report in reports):
+        return Obstacle.NEEDS_PROOF  # the servers saw a shutdown that this node has missed
+    return Obstacle.FENCING if state.has_grace_expired(owner, group, now_ns) else Obstacle.GRACE_PERIOD
+
+
+def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the obstacle of a group that runs nowhere because it has failed to stop on a live peer, or ""."""
+    for name, report in state.peer_reports(group).items():
+        peer = state.peers[name]
+        if report.is_blocked and peer.is_in_contact(now_ns) and not state.running_node(group.name, now_ns):
+            is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
+            return Obstacle.PEER_NEEDED if is_needed and name in state.config.fenceable_nodes else Obstacle.PEER_BLOCKED
+    return ""
+
+
 # -- Fencing this node -------------------------------------------------------------------------------------------------
 
 
@@ -450,7 +508,7 @@ def can_fence_this_node(state: EngineState, group: Group, now_ns: int) -> bool:
     has_watchdog = state.uses_majority and not state.quorum_forced and not state.pulse.watchdog_error
     if not group.exclusive or not (has_watchdog or state.node_name in state.config.fenceable_nodes):
         return False
-    if group.definition.has_manual_failover:  # see `_find_cause`
+    if group.definition.has_manual_failover:  # see `_find_cause_or_obstacle`
         return False
     survivors = _list_survivors(state, now_ns)
     if state.uses_majority and len(survivors) < state.majority:

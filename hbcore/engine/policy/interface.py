@@ -93,5 +93,8 @@ class OwnershipPolicy(Protocol):
         `epoch` is the value of the ownership counter with which pulse announced the release.
         """
 
-    def explain_not_running(self, state: EngineState, group: Group, now_ns: int) -> str:
-        """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""
+    def find_ownership_obstacle(self, state: EngineState, group: Group, now_ns: int) -> str:
+        """Return why this node does not own the group, or cannot verify that it does; otherwise "".
+
+        The result is a `Blocker` or an `Obstacle`. It must come from the functions with which `decide` gates that step.
+        """

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
@@ -48,7 +48,7 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
     if election.vote not in (NOBODY, state.node_name):
         if _is_candidate(state, group, election.vote, now_ns):
             _track_candidate(state.peers[election.vote], group)
-        elif _can_withdraw_vote(state, group, now_ns):
+        elif not _find_withdrawal_obstacle(state, group, now_ns):
             election.withdraw()
     _update_located_resources(state, group, now_ns)
 
@@ -67,6 +67,21 @@ def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
         if winner := election.vote if voted_for_peer else _find_stronger_holder(state, group, now_ns):
             return Yield(winner)
     return Wait()
+
+
+def find_ownership_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    vote = group.election.vote
+    if group.is_owner:
+        return "" if _is_ownership_verified(state, group, now_ns) else _name_missing_votes(state, now_ns)
+    if vote == state.node_name:
+        return _find_win_obstacle(state, group, now_ns) or Obstacle.CLAIMING
+    if vote:
+        return _find_withdrawal_obstacle(state, group, now_ns) or Obstacle.LEFT_TO_PEER
+    obstacle = _find_abstention(state, group, now_ns) or _find_election_obstacle(state, group, now_ns)
+    if obstacle in (Blocker.UNLISTED, Obstacle.NO_MAJORITY, Obstacle.ABSTAINING):
+        return obstacle
+    blocker = eligibility.find_local_blocker(state, group, now_ns)  # it would outlast the other obstacles
+    return blocker or obstacle or _find_candidacy_obstacle(state, group, now_ns) or Obstacle.CLAIMING
 
 
 def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
@@ -248,8 +263,8 @@ def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> b
     return report is None or report.vote == state.encode_vote(node) or node in _live_active_nodes(state, group, now_ns)
 
 
-def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if this node may withdraw its vote from a peer that is no longer a candidate.
+def _find_withdrawal_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why this node may not withdraw its vote from a peer that is no longer a candidate, or "" if it may.
 
     That is always safe if the peer has given up the group itself or is confirmed off. If the peer is merely silent, a
     vote for an exclusive group stays until the peer's watchdog must have reset it (rules 11 and 12), or until an owner
@@ -260,12 +275,15 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
     watched = group if group.exclusive else None
     if not silent or off.permits(state, peer, Purpose.TAKE_OVER, now_ns, watched, group.election.incarnation):
-        return True
+        return ""
     if group.exclusive:
-        return _is_vote_superseded(state, group, now_ns)
+        if _is_vote_superseded(state, group, now_ns):
+            return ""
+        return Obstacle.NEEDS_PROOF if peer.state(now_ns) is PeerState.LOST else Obstacle.INITDEAD
     report = peer.group_report(group.wire_id)
     expired = now_ns - peer.lost_at_ns() >= state.address_lifetime_ns(peer)
-    return report is None or report.armed or not group.definition.addresses or expired
+    is_harmless = report is None or report.armed or not group.definition.addresses or expired
+    return "" if is_harmless else Obstacle.OWNER_MAY_SERVE
 
 
 def _is_vote_superseded(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -318,7 +336,7 @@ def _count_fresh_votes(state: EngineState, group: Group, node: str, now_ns: int)
 def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     """Vote for the best candidate, or for this node if there is none and it can run the group (rules 5, 6 and 9)."""
     election = group.election
-    if now_ns < state.membership.abstain_until_ns or election.unlisted_node:
+    if _find_abstention(state, group, now_ns):
         group.decision = "mute"
         return
     if group.exclusive and not group.lifecycle.stopped:  # vote for a peer only once the group has stopped here
@@ -334,13 +352,10 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "votes"
         return
     group.decision = "free"
-    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
+    if obstacle := _find_election_obstacle(state, group, now_ns):
         election.unclaimed_since_ns = 0
-        group.decision = "no-majority"
-        return
-    may_miss_stop = group.lifecycle.stopped and state.is_catching_up(now_ns)
-    if may_miss_stop or not home.is_settled(state, group, now_ns):
-        election.unclaimed_since_ns = 0
+        if obstacle in (Obstacle.NO_MAJORITY, Obstacle.TOO_FEW_VOTES):
+            group.decision = "no-majority"
         return
     blocker = eligibility.find_local_blocker(state, group, now_ns)
     if (
@@ -349,20 +364,64 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         or (blocker in ROLLOUT_BLOCKERS and _is_new(state, group, now_ns))
     ):
         election.unclaimed_since_ns = now_ns
-    if (
-        blocker
-        or state.nodes_not_stopped(group, now_ns)
-        or (now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns))
-        or _may_owner_reappear(state, group, now_ns)
-        or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
-    ):
-        return
-    if now_ns - election.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
+    if blocker or _find_candidacy_obstacle(state, group, now_ns):
         return
     _cast_vote(state, group, state.node_name, now_ns)
     group.decision = "claims"
     if group.phase is GroupPhase.IDLE:
         group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+
+
+def _find_abstention(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why this node casts no vote at all, or ""."""
+    if group.election.unlisted_node:
+        return Blocker.UNLISTED
+    return Obstacle.ABSTAINING if now_ns < state.membership.abstain_until_ns else ""
+
+
+def _find_election_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why no election can begin, or "". The head start of the group's target counts from the end of these."""
+    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
+        return _name_missing_votes(state, now_ns)
+    if group.lifecycle.stopped and state.is_catching_up(now_ns):
+        return Obstacle.CATCHING_UP
+    return "" if home.is_settled(state, group, now_ns) else Obstacle.HOME_UNSETTLED
+
+
+def _find_candidacy_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why this node, which could run the group, does not vote for itself; or ""."""
+    election = group.election
+    if blocker := _find_unstopped_blocker(state, group, now_ns):
+        return blocker
+    if now_ns < election.hold_off_until_ns and not eligibility.is_only_healthy_node(state, group, now_ns):
+        return Obstacle.LEFT_TO_PEER
+    if _may_owner_reappear(state, group, now_ns):
+        return Obstacle.OWNER_MAY_SERVE
+    if group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND):
+        return Obstacle.STOPPING
+    if now_ns - election.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
+        return Obstacle.LEFT_TO_PEER
+    return ""
+
+
+def _find_win_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why this node, which votes for itself, does not become the owner; or ""."""
+    if not group.election.elected_ns:
+        return _name_missing_votes(state, now_ns)
+    if not home.is_settled(state, group, now_ns):
+        return Obstacle.HOME_UNSETTLED
+    # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
+    return "" if group.lifecycle.fully_running else _find_unstopped_blocker(state, group, now_ns)
+
+
+def _find_unstopped_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    if not state.nodes_not_stopped(group, now_ns):
+        return ""
+    return Blocker.ACTIVE_ELSEWHERE if state.active_nodes(group, now_ns) else Blocker.UNPROBED
+
+
+def _name_missing_votes(state: EngineState, now_ns: int) -> str:
+    return Obstacle.NO_MAJORITY if quorum.count_voters(state, now_ns) < state.majority else Obstacle.TOO_FEW_VOTES
 
 
 def _must_withhold_vote(state: EngineState, group: Group, candidate: str, now_ns: int) -> bool:
@@ -437,9 +496,7 @@ def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None
 def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     """Become the owner once elected, or withdraw a claim that is outranked, blocked or timed out (rules 7 and 8)."""
     election = group.election
-    # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
-    may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
-    if election.elected_ns and may_own and home.is_settled(state, group, now_ns):
+    if not _find_win_obstacle(state, group, now_ns):
         if lost_owner := delayed_takeover.find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
@@ -529,27 +586,3 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
     if elected_ns and now_ns - elected_ns < lease_ns:
         return True
     return _count_fresh_votes(state, group, state.node_name, now_ns) >= state.majority
-
-
-# -- Status ------------------------------------------------------------------------------------------------------------
-
-
-def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the message code of the reason why this node does not run the group, or "" if none applies."""
-    vote = group.election.vote
-    if vote and vote != state.node_name:
-        peer = state.peers[vote]
-        if not group.exclusive or peer.state(now_ns) is not PeerState.LOST:
-            return ""
-        if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
-            return "fencing" if state.has_grace_expired(peer, group, now_ns) else "grace-period"
-        return "waits-for-fencing"
-    if group.election.unlisted_node:
-        return Blocker.UNLISTED
-    if quorum.count_voters(state, now_ns) < state.majority:
-        return "no-majority"
-    if now_ns < state.membership.abstain_until_ns:
-        return "vote-pending"
-    if group.exclusive and state.active_nodes(group, now_ns):
-        return Blocker.ACTIVE_ELSEWHERE
-    return eligibility.find_local_blocker(state, group, now_ns)

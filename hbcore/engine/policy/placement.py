@@ -24,8 +24,6 @@ FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `G
 FAILBACK_AFTER_START = "failback-after-start"  # a move now would add a second start to the same outage
 DEPENDENT_WAITS = "dependent-waits"  # a move for a dependent is due, but may not begin yet
 FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED, DEPENDENT_WAITS)  # these end with time alone
-# The messages for these codes name the result of `find_failback_target` instead of the preferred node.
-FAILBACK_TARGET_CODES = ("failback-waits", FAILBACK_DELAYED, FAILBACK_AFTER_START, FAILBACK_FAILED_EARLIER)
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART, Blocker.DEPENDENT)
 
@@ -36,10 +34,12 @@ class Placement(Struct, frozen=True):
     Attributes:
         node: The node, or None if the group must not run now.
         code: Message code of the reason; "" if the group simply stays on its preferred node.
+        awaited: If `code` is the obstacle to a move, the node to which the group would move; otherwise "".
     """
 
     node: str | None
     code: str
+    awaited: str = ""
 
 
 def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement:
@@ -81,7 +81,8 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
         target = find_target(state, group, now_ns)
         if target not in ("", state.node_name):
             return _move_toward(state, group, target, now_ns)
-    return Placement(state.node_name, _explain_stay(state, group, now_ns) or local_blocker)
+    stay = _stay(state, group, now_ns)
+    return stay if stay.code else Placement(state.node_name, local_blocker)
 
 
 def would_hand_over(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -187,7 +188,7 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
     is_wanted = target in target_placement.list_wanted_nodes(state, group, state.node_name)
     if _is_avoided(state, group, state.node_name) and not (is_wanted and state.is_move_pending(group)):
         wait = _find_dependent_delay(state, group, target, now_ns)
-        return Placement(state.node_name, wait) if wait else Placement(target, Blocker.DEPENDENT)
+        return Placement(state.node_name, wait, target) if wait else Placement(target, Blocker.DEPENDENT)
     has_rivals = state.constraint_index.has_rivals(group.name)
     if is_wanted:
         reason = "pinned" if state.is_move_pending(group) else "failback"
@@ -198,38 +199,32 @@ def _move_toward(state: EngineState, group: Group, target: str, now_ns: int) -> 
     if group.phase is GroupPhase.IDLE and (has_rivals or target_placement.is_just_started(state, group, now_ns)):
         return Placement(target, reason)  # a start here would only be followed by a move
     if not is_wanted and not _is_occupied(state, group, state.node_name, now_ns):
-        return Placement(state.node_name, _explain_stay(state, group, now_ns))  # until the other group has arrived
+        return _stay(state, group, now_ns)  # until the other group has arrived
     wait = eligibility.find_move_blocker(state, target, group, now_ns)
     if not wait and reason == "failback":
         wait = _find_failback_delay(state, group, target, now_ns)
     elif not wait and reason == Blocker.APART:
         wait = _find_move_delay(state, group, target, now_ns)
-    return Placement(state.node_name, wait) if wait else Placement(target, reason)
+    return Placement(state.node_name, wait, target) if wait else Placement(target, reason)
 
 
-def find_failback_target(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the first wanted node without a move blocker, or else `state.failback_node`.
-
-    The result is used only in status messages. The actual destination is chosen by `find_target`, which also skips
-    nodes on which the group has failed.
-    """
-    for node in target_placement.list_wanted_nodes(state, group, state.node_name):
-        if not eligibility.find_move_blocker(state, node, group, now_ns):
-            return node
-    return state.failback_node(group)
-
-
-def _explain_stay(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the code of the reason why the group stays on this node; "" if this is its preferred node."""
+def _stay(state: EngineState, group: Group, now_ns: int) -> Placement:
+    """Return the placement of a group whose target is this node, with the obstacle to a better node if there is one."""
+    here = state.node_name
     first = state.failback_node(group)
-    if first == state.node_name:
-        return "pinned" if state.pinned_node(group.name) else ""
+    if first == here:
+        return Placement(here, "pinned" if state.pinned_node(group.name) else "")
     if state.is_move_pending(group):
         constraint = Blocker.DEPENDENT if _is_avoided(state, group, first) else Blocker.APART
-        return eligibility.find_move_blocker(state, first, group, now_ns) or constraint
+        return Placement(here, eligibility.find_move_blocker(state, first, group, now_ns) or constraint, first)
     if not state.config.has_auto_failback(group.definition):
-        return "failback-off"
-    node = find_failback_target(state, group, now_ns)
+        return Placement(here, "failback-off")
+    wanted = target_placement.list_wanted_nodes(state, group, here)
+    node = next((node for node in wanted if not eligibility.find_move_blocker(state, node, group, now_ns)), first)
+    return Placement(here, _find_failback_obstacle(state, group, node, now_ns), node)
+
+
+def _find_failback_obstacle(state: EngineState, group: Group, node: str, now_ns: int) -> str:
     if code := eligibility.find_move_blocker(state, node, group, now_ns):
         return code
     if _is_occupied(state, group, node, now_ns):

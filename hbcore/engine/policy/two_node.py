@@ -6,6 +6,8 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 
 from __future__ import annotations
 
+from hbcore.engine.groups.address_probe import VETOED_PROBE_GAP_NS
+from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
@@ -24,6 +26,7 @@ from hbcore.engine.policy.two_node_table import (
     TableAction,
     VipStatus,
     has_stable_connectivity,
+    may_still_run_on_peer,
     select_row,
 )
 from hbcore.engine.state import EngineState
@@ -49,6 +52,13 @@ def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
         group.log.add("takeover-vetoed", "warning", "move", peer=state.peer.name)
     group.decision = row.name
     return (_decide_as_owner if group.is_owner else _decide_as_non_owner)(state, group, inputs, row, now_ns)
+
+
+def find_ownership_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    inputs = decision_inputs(state, group, now_ns)
+    if group.is_owner:
+        return _find_ownership_doubt(state, group, inputs, now_ns)
+    return _find_claim_obstacle(state, group, inputs, select_row(False, inputs), now_ns) or Obstacle.CLAIMING
 
 
 def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
@@ -148,7 +158,7 @@ def _decide_as_owner(
     if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
         group.ownership.set_contested(True)
         group.log.add("both-hold", "error", "failure", peer=peer)
-    verified = _is_ownership_verified(state, group, inputs, now_ns)
+    verified = not _find_ownership_doubt(state, group, inputs, now_ns)
     if not verified and state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
         return HandOver(peer, "isolated-handover")
     return Keep(verified)
@@ -186,8 +196,8 @@ def _is_mute(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     )
 
 
-def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True if current evidence shows that the peer has not taken over.
+def _find_ownership_doubt(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
+    """Return why the peer may have taken over, or "" if current evidence shows that it has not.
 
     After a lease has expired, that takes a newer two-way heartbeat in which the peer neither holds nor claims the
     group. Otherwise, a peer without two-way contact must not answer for the addresses. To begin a start or a
@@ -195,21 +205,27 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
     confirmed off, any neighbor proves that, because no peer can tell this node that the ping node has failed.
     """
     if group.phase is GroupPhase.SUSPENDED:
-        return (
+        is_confirmed = (
             inputs.peer is PeerState.TWO_WAY
             and state.peer.two_way_ns > group.lifecycle.expired_ns
             and not inputs.peer_holds
             and not inputs.peer_claims
         )
+        return "" if is_confirmed else Obstacle.OWNERSHIP_UNVERIFIED
     is_unheard = inputs.peer in (PeerState.LOST, PeerState.ONE_WAY, PeerState.NEVER_SEEN)
-    if is_unheard or state.peer.is_departure_stale(now_ns):
-        if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
-            return inputs.vip is not VipStatus.PEER
-        is_peer_off = inputs.fenced or inputs.peer is PeerState.LEFT
-        has_neighbor = is_peer_off and group.address_probe.has_steady_neighbour(now_ns)
-        has_network = has_stable_connectivity(inputs) or has_neighbor
-        return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_network
-    return True
+    if not is_unheard and not state.peer.is_departure_stale(now_ns):
+        return ""
+    if inputs.vip is VipStatus.PEER:
+        return Obstacle.ADDRESS_ANSWERS
+    if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
+        return ""
+    is_peer_off = inputs.fenced or inputs.peer is PeerState.LEFT
+    has_neighbor = is_peer_off and group.address_probe.has_steady_neighbour(now_ns)
+    if not has_stable_connectivity(inputs) and not has_neighbor:
+        return Obstacle.PING_TARGET_UNSTABLE if inputs.connectivity_ok else Obstacle.PING_TARGET_LOST
+    if inputs.vip is VipStatus.FOREIGN:
+        return Obstacle.ADDRESS_FOREIGN
+    return Obstacle.PROBING_ADDRESS if inputs.vip is VipStatus.UNKNOWN else ""
 
 
 def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
@@ -261,7 +277,7 @@ def _decide_as_non_owner(
         return Yield(state.peer.name)
     if _is_obstructing_peer(state, group, inputs, now_ns):
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
-    if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
+    if row.action is TableAction.CLAIM and not _find_claim_obstacle(state, group, inputs, row, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)
@@ -300,35 +316,62 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, no
     return state.config.trusts_arp and inputs.vip is VipStatus.FREE
 
 
-def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
-    """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
+def _find_claim_obstacle(
+    state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
+) -> str:
+    """Return what prevents a takeover, given the decision table's matching `row`; "" if nothing does."""
+    if row.obstacle:
+        return _refine_row_obstacle(state, group, inputs, row, now_ns)
     if group.phase not in UNSTARTED_PHASES:
-        return "stopping"
+        return Obstacle.STOPPING
     code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, now_ns)
     if code:
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
-        return "waits-for-stop"
+        return Obstacle.PEER_STOPPING
     # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
     has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer)
     if now_ns < group.claim.backoff_until_ns and not has_fenced:
-        return "peer-claim"
+        return Obstacle.PEER_CLAIMS
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS
     defers_to_peer = not state.is_preferred(group) and not peer_held_last and not inputs.fenced
     if defers_to_peer and _claimable_for_ns(state, inputs, now_ns) < state.lease.deadtime_ns:
-        return "less-preferred-waits"
+        return Obstacle.LESS_PREFERRED
     return ""
+
+
+def _refine_row_obstacle(
+    state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
+) -> str:
+    """Return the row's obstacle or, if that would not end the wait by itself, the one behind it."""
+    # An ineligible node hardly probes, and one that has started alone waits whatever the row says.
+    is_alone = eligibility.must_wait_for_peer(state, group, now_ns) and inputs.vip is not VipStatus.PEER
+    is_waiting = row.action is TableAction.WAIT and inputs.peer is PeerState.LOST
+    if (is_alone or is_waiting) and (blocker := eligibility.find_local_blocker(state, group, now_ns)):
+        return blocker
+    match row.obstacle:
+        case Obstacle.INITDEAD if state.peer.may_be_incompatible:
+            return Obstacle.UNREADABLE
+        case Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
+            return Obstacle.HOST_ANSWERS
+        case Obstacle.PROBING_ADDRESS if _may_still_be_stopping(state, group, inputs, now_ns):
+            return Obstacle.PEER_STOPPING
+        case Obstacle.ADDRESS_ANSWERS if inputs.connectivity is Connectivity.FAILED:
+            # A node without connectivity stops probing, so the veto outlasts the replies.
+            if now_ns - group.address_probe.peer_answered_ns > VETOED_PROBE_GAP_NS:
+                return Obstacle.PING_TARGET_LOST
+    return row.obstacle
 
 
 def _find_startup_doubt(state: EngineState, now_ns: int) -> str:
     """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
     if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
-        return "node-list-differs"
+        return Obstacle.NODE_LIST_DIFFERS
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
     # The peer would not wait for the end of the longer leases (docs/decisions/0040).
     if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns):
-        return "timing-unconfirmed"
+        return Obstacle.TIMING_UNCONFIRMED
     return ""
 
 
@@ -401,35 +444,3 @@ def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
     if not inputs.exclusive and owner_is_silent and inputs.connectivity is Connectivity.OK:
         return state.lease.keepalive_ns
     return state.lease.claim_ns
-
-
-def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""
-    inputs = decision_inputs(state, group, now_ns)
-    row = select_row(False, inputs)
-    if eligibility.must_wait_for_peer(state, group, now_ns) and inputs.vip is not VipStatus.PEER:
-        return eligibility.find_local_blocker(state, group, now_ns)
-    match row.action:
-        case TableAction.CLAIM:
-            return find_claim_blocker(state, group, inputs, now_ns) or "claiming-now"
-        case TableAction.VETO:
-            return "vip-answers"
-        case TableAction.WITHHOLD:
-            return "ping-target-lost" if inputs.connectivity is Connectivity.FAILED else "ping-target-unstable"
-        case TableAction.FENCE:
-            return "fencing" if state.has_grace_expired(state.peer, group, now_ns) else "grace-period"
-        case TableAction.BLOCK:
-            return "host-answers"
-        case TableAction.CONFLICT:
-            return "vip-foreign"
-        case TableAction.WAIT:
-            if inputs.peer is PeerState.NEVER_SEEN:
-                return "unreadable" if state.peer.may_be_incompatible else "initdead"
-            if inputs.peer is PeerState.ONE_WAY:
-                return "one-way"
-            return (
-                eligibility.find_local_blocker(state, group, now_ns) or "probing"
-                if inputs.peer is PeerState.LOST
-                else ""
-            )
-    return ""

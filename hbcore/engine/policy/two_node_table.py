@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from hbcore.engine.groups.blockers import Obstacle
 from hbcore.model.heartbeat import Connectivity
 
 
@@ -123,11 +124,15 @@ class DecisionInputs(Struct, frozen=True):
 
 
 class DecisionRow(Struct, frozen=True):
-    """One row of the table. `name` is its label in safety.md 4; a label can cover several rows."""
+    """One row of the table. `name` is its label in safety.md 4; a label can cover several rows.
+
+    `obstacle` is the reason why the row does not let a non-owner claim the group.
+    """
 
     name: str
     condition: Callable[[DecisionInputs], bool]
     action: TableAction
+    obstacle: str = ""
 
 
 OWNER_ROWS: tuple[DecisionRow, ...] = (
@@ -170,10 +175,15 @@ def may_still_run_on_peer(inputs: DecisionInputs) -> bool:
 
 
 NON_OWNER_ROWS: tuple[DecisionRow, ...] = (
-    DecisionRow("S2", lambda i: i.peer_released, TableAction.START),
-    DecisionRow("S1", lambda i: i.peer is PeerState.TWO_WAY and i.has_ownership, TableAction.START),
-    DecisionRow("S1", lambda i: i.peer is PeerState.TWO_WAY, TableAction.WAIT),
-    DecisionRow("S2", lambda i: i.in_hold_off, TableAction.WAIT),
+    DecisionRow("S2", lambda i: i.peer_released, TableAction.START, Obstacle.OWNERSHIP_UNVERIFIED),
+    DecisionRow(
+        "S1",
+        lambda i: i.peer is PeerState.TWO_WAY and i.has_ownership,
+        TableAction.START,
+        Obstacle.OWNERSHIP_UNVERIFIED,
+    ),
+    DecisionRow("S1", lambda i: i.peer is PeerState.TWO_WAY, TableAction.WAIT, Obstacle.LEFT_TO_PEER),
+    DecisionRow("S2", lambda i: i.in_hold_off, TableAction.WAIT, Obstacle.LEFT_TO_PEER),
     DecisionRow(
         "S3",
         lambda i: (
@@ -185,18 +195,31 @@ NON_OWNER_ROWS: tuple[DecisionRow, ...] = (
         ),
         TableAction.CLAIM,
     ),
-    DecisionRow("S3", lambda i: i.peer is not PeerState.LOST, TableAction.WAIT),
+    DecisionRow("S3", lambda i: i.peer is PeerState.NEVER_SEEN, TableAction.WAIT, Obstacle.INITDEAD),
+    DecisionRow("S3", lambda i: i.peer is PeerState.ONE_WAY, TableAction.WAIT, Obstacle.ONE_WAY),
+    DecisionRow("S3", lambda i: i.peer is not PeerState.LOST, TableAction.WAIT, Obstacle.OWNERSHIP_UNVERIFIED),
     DecisionRow(
         "F1",
         lambda i: i.fenced and not (i.vip is VipStatus.PEER and i.peer_mac_known) and not may_still_run_on_peer(i),
         TableAction.CLAIM,
     ),
-    DecisionRow("F2", lambda i: i.needs_fencing and not i.fenced and has_stable_connectivity(i), TableAction.FENCE),
-    DecisionRow("S6", lambda i: i.vip is VipStatus.PEER, TableAction.VETO),
-    DecisionRow("S4", lambda i: not has_stable_connectivity(i), TableAction.WITHHOLD),
-    DecisionRow("S9", lambda i: i.vip is VipStatus.FOREIGN, TableAction.CONFLICT),
-    DecisionRow("S0", lambda i: i.vip is VipStatus.UNKNOWN or i.peer_host_alive is None, TableAction.WAIT),
-    DecisionRow("S7", may_still_run_on_peer, TableAction.BLOCK),
+    DecisionRow(
+        "F2",
+        lambda i: i.needs_fencing and not i.fenced and has_stable_connectivity(i),
+        TableAction.FENCE,
+        Obstacle.NEEDS_PROOF,
+    ),
+    DecisionRow("S6", lambda i: i.vip is VipStatus.PEER, TableAction.VETO, Obstacle.ADDRESS_ANSWERS),
+    DecisionRow("S4", lambda i: i.connectivity is Connectivity.FAILED, TableAction.WITHHOLD, Obstacle.PING_TARGET_LOST),
+    DecisionRow("S4", lambda i: not has_stable_connectivity(i), TableAction.WITHHOLD, Obstacle.PING_TARGET_UNSTABLE),
+    DecisionRow("S9", lambda i: i.vip is VipStatus.FOREIGN, TableAction.CONFLICT, Obstacle.ADDRESS_FOREIGN),
+    DecisionRow(
+        "S0",
+        lambda i: i.vip is VipStatus.UNKNOWN or i.peer_host_alive is None,
+        TableAction.WAIT,
+        Obstacle.PROBING_ADDRESS,
+    ),
+    DecisionRow("S7", may_still_run_on_peer, TableAction.BLOCK, Obstacle.HOST_ANSWERS),
     DecisionRow("S8", lambda i: i.vip is VipStatus.NONE, TableAction.CLAIM),
     DecisionRow("S5", lambda i: True, TableAction.CLAIM),
 )

@@ -238,8 +238,9 @@ MESSAGES: dict[str, str] = {
     "group-starting-on": "{group} is starting on {node} ({seconds} s). That continues if you stop waiting.",
     "group-awaiting-check": "{group} is starting on {node} ({seconds} s), and waits for check {check} to pass. That "
     "continues if you stop waiting. The last result: {output}",
-    "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or undo the "
-    "change.",
+    "group-start-failed": "On {node}: {failure}. The cluster keeps retrying on all nodes: fix the cause, or revert "
+    "the change.",
+    "undo-needs-storage": "This change cannot be undone in one step: {reason}.",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
     "review-partly-written": "The change is committed on {done} and takes effect there, but {node} has not accepted "
     "it: {reason}",

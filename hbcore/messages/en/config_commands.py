@@ -129,8 +129,8 @@ MESSAGES: dict[str, str] = {
     "change-awaits-stop": "{group} has not stopped on all nodes. See `hbctl group show {group}`.",
     "change-group-blocked": "{group} must be stopped for this change, but its stop has failed on {node}. Stop it "
     "there by hand, and run `hbctl group cleanup {group}`.",
-    "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Repeat the command, or run "
-    "`hbctl config apply` to continue with the files as they are. Cause: {reason}",
+    "change-incomplete": "The change is incomplete, and the groups concerned stay stopped. Resolve the cause first. "
+    "Then repeat the command, or run `hbctl config apply` to continue with the files as they are. Cause: {reason}",
     "change-still-incomplete": "Nothing was written. Version {version} has stopped groups for a change that is "
     "incomplete. To start them with the files as they are, run `hbctl config apply`.",
     "change-move-with-ha-cf": "This change needs two versions, so it cannot include a manual edit of ha.cf. Undo "

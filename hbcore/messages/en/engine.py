@@ -271,6 +271,13 @@ MESSAGES: dict[str, str] = {
     "why-abandoned": "hbcored was unresponsive for too long, so the group was released",
     "why-alone-no-ping-target": "kept running: {peer} and ping target {ping_target} are unreachable, but other hosts "
     "on the network respond",
+    "why-probing-resources": "{node} has not yet found out whether its resources are running there",
+    "why-home-unsettled": "failover is manual, and the nodes have yet to compare its home and write it to disk",
+    "why-catching-up": "{node} first compares the operators' commands with the other nodes",
+    "why-ownership-unverified": "{node} has not yet confirmed that no other node has taken it over",
+    "why-left-to-peer": "{node} waits for another node to start it",
+    "why-too-few-votes": "waiting for votes: too many nodes vote for another owner, or cannot vote on it yet",
+    "why-owner-may-serve": "its previous node is unreachable, and may keep its virtual IP for a few seconds",
     "why-stopping": "still stopping on {node}",
     "why-peer-claim": "{peer} is taking over",
     "why-less-preferred-waits": "takeover is delayed by one more deadtime to give priority to the preferred node "
@@ -516,8 +523,8 @@ MESSAGES: dict[str, str] = {
     "edit {group} --failover manual`",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
-    "changed. Bring it back, or run `hbctl node fence {node}`. If you are sure that it is off, run "
-    "`hbctl fence confirm {node}`",
+    "changed. Bring it back, or run `hbctl node fence {node}` if it has a fence device. If you are sure that it is "
+    "off, run `hbctl fence confirm {node}`",
     "change-departure-in-doubt": "{node} has left the cluster, but not every node can confirm that, for example after "
     "a reboot. A change of resources could get it fenced. Run `hbctl cluster start` on {node}, or power it off and run "
     "`hbctl fence confirm {node}`",
@@ -681,6 +688,9 @@ MESSAGES: dict[str, str] = {
     "alarm-fence-redundancy": "fence device {agent} of {node} is not responding: {error}. {node} can still be fenced "
     "with another device",
     "why-fencing-awaits-online": "its previous node is not fenced while every node that could take over is in standby",
+    "why-fencing-no-successor": "its previous node is not fenced while no other node can run it",
+    "why-peer-blocked": "it failed to stop on {blocked}",
+    "why-peer-needed": "it failed to stop on {blocked}, which is not fenced: the other nodes could not replace it",
     "why-fencing": "waiting until its previous node is fenced",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",

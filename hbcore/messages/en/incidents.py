@@ -154,6 +154,7 @@ MESSAGES: dict[str, str] = {
     "step-on-node": "On {node}: {reason}",
     "step-restore-nodes": "Bring back {node}: check power and network",
     "step-restore-or-force": "Bring back {node}. Only if they are off for good, force quorum",
+    "step-restore-or-confirm": "Bring back {node}, or make sure that it is powered off and confirm that",
     "step-confirm-off": "Make sure that {node} is powered off, then confirm it",
     "step-start-or-fence": "Start the cluster software on {node}, or fence the node",
     "step-await-fencing": "Wait until the fence device confirms that {node} is off",
@@ -183,6 +184,7 @@ MESSAGES: dict[str, str] = {
     "step-ask-peer": "Run `hbctl status` on {node} for the details",
     "step-wait": "Wait a moment. If it lasts, read the events",
     "step-with-command": "{step}: `{command}`",
+    "step-after-maintenance": "{step}. Commands for the group work only after its maintenance",
     "step-with-origin": "{step} ({origin})",
     # Details
     "failures-counted": "{group}: failures since the last cleanup: {count} ({resource})",

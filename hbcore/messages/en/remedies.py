@@ -66,9 +66,10 @@ MESSAGES: dict[str, str] = {
     "server: `hbctl config apply --local --force`",
     "remedy-alarm-config-unloaded": "Find the cause in `hbctl events`",
     "remedy-alarm-config-invalid": "Correct the edited files on {node}, or run `hbctl config discard` there",
-    "remedy-why-edited-here": "Run `hbctl config apply` on {node} (with --local if the node is alone), or `hbctl "
-    "config discard`",
-    "remedy-alarm-config-edited": "Run `hbctl config apply` or `hbctl config discard` on {node}",
+    "remedy-why-edited-here": "Run `hbctl config apply` on {node} while all nodes are online and up to date (or with "
+    "--local if it is alone), or `hbctl config discard`",
+    "remedy-alarm-config-edited": "Run `hbctl config apply` on {node} while its peers are online and up to date, or "
+    "`hbctl config discard`",
     "remedy-alarm-config-outdated": "If that lasts, compare `hbctl config history` on the nodes before you replace "
     "the files of {node} with `hbctl config copy`",
     "remedy-alarm-config": "Correct ha.cf, then run `hbctl system reload` on the node that you changed",

@@ -13,6 +13,7 @@ import pytest
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import start_hbcored, until, write_file
+from tests.support.daemon.advice import extract_advice
 
 NODES = ("node1", "node2")
 SECOND = "192.168.100.101"
@@ -130,6 +131,29 @@ def test_interruption_between_the_versions_is_critical_until_an_operator_continu
 
 
 @pytest.mark.slow
+def test_advice_completes_a_change_whose_standby_lost_power_between_the_versions() -> None:
+    with start_pair() as c, ThreadPoolExecutor(1) as pool:
+        write_file(c.directory("node1", "config") / "haresources", AFTER)
+        with hold_stop(c):
+            command = pool.submit(run, c, "config apply --yes", code=1)
+            await_stopping(c)
+            until(lambda: list_versions(c) == [2, 2])
+            c.call_lab("power_off", node="node2")
+            assert command.result()["error"]["code"] == "change-incomplete"
+
+        def read_advice() -> list[str]:
+            incidents = json.loads(c.hbctl("node1", "status", "--json").out)["incidents"]
+            return [item["action"]["command"] for item in incidents if item["kind"] == "change-incomplete"]
+
+        until(lambda: not list_running(c) and c.status("node1")["nodes"][1]["contact"] == "lost", 60)
+        for expected in ("fence confirm", "config apply"):
+            advice = until(read_advice, 60)[0].removeprefix("hbctl ")
+            assert advice.startswith(expected)
+            run(c, f"{advice} --yes")
+        until(lambda: list_running(c) == ["node1"], 60)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("yaml", [NOT_EXCLUSIVE, ""], ids=["by themselves", "by config apply"])
 def test_identical_files_become_two_versions_without_a_tunnel(yaml: str) -> None:
     with start_pair(yaml, has_tunnel_key=False) as c, ThreadPoolExecutor(1) as pool:
@@ -183,3 +207,20 @@ def test_group_keeps_running_if_it_would_wait_for_a_stopped_group() -> None:
         for edit in (f"--set {VIP} 192.168.100.102/24", "--exclusive false"):
             result = run(c, f"group edit {VIP} {edit} --yes", code=1)
             assert (result["error"]["code"], list_running(c)) == ("change-cannot-start", ["node1"])
+
+
+@pytest.mark.slow
+def test_advice_removes_a_disk_that_cannot_be_mounted() -> None:
+    with start_pair() as c:
+        for node in NODES:
+            agent = "#!/bin/sh\ncase $4 in start) exit 1;; stop) exit 0;; *) exit 3;; esac\n"
+            write_file(c.directory(node, "config") / "resource.d/Filesystem", agent, 0o755)
+        added = c.hbctl("node1", "resource", "add", VIP, "Filesystem::nas:/a::/mnt::nfs", "--after", VIP, "--yes")
+        assert added.code == 1 and list_versions(c) == [2, 2], added
+        assert "hbctl undo" not in added.out + added.err
+        assert run(c, "undo 2 --yes", code=1)["error"]["code"] == "service-storage-needed"
+        (advice,) = (item for item in extract_advice(added.out + added.err, "") if "disable" in item.command)
+        run(c, f"{advice.command} --yes")
+        run(c, "resource remove Filesystem --yes")
+        run(c, "resource enable db --yes")
+        assert len(list_running(c)) == 1

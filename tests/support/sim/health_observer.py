@@ -16,6 +16,7 @@ from tests.sim.scenarios.health_invariants import passes_checks
 from tests.support.daemon.incidents import check_incidents
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.invariants.explanations import ExplanationChecker
 from tests.support.sim.invariants.liveness import is_serving
 
 INTERVAL_NS = 500 * MS
@@ -58,6 +59,7 @@ class HealthObserver:
 
     A group is also down if a health check fails on its node. Only groups that should be running count. The observer
     also passes each node's alarm summary to its engine, as the daemon does, so it can change the course of a run.
+    Its samples also serve `ExplanationChecker`.
 
     Attributes:
         violations: A description of each violation.
@@ -74,6 +76,7 @@ class HealthObserver:
         self.violations: list[str] = []
         self.counts = Counter[str]()
         self._world = world
+        self._explanations = ExplanationChecker(world, status_of, self.violations.append)
         self._is_sparse = is_sparse
         self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
         self._false_ok_since: dict[tuple[str, str], int] = {}  # by node and group
@@ -83,11 +86,13 @@ class HealthObserver:
     def _sample(self) -> None:
         world = self._world
         false_ok = []
+        statuses = {}
         strays = ((node.name, service) for node in world.machines for service in _list_unrecorded_services(node))
         self._stray_since = {key: self._stray_since.get(key, world.now) for key in strays}
         for machine in world.machines:
             if (status := status_of(machine)) is None:
                 continue
+            statuses[machine] = status
             faulty = {group.name for group in machine.config.groups if not self._runs_once(group)}
             self.counts["faulty"] += len(faulty)
             state = evaluate_health(status).state
@@ -98,6 +103,7 @@ class HealthObserver:
                     (machine.name, g.name) for g in status.groups if g.target_state == "started" and g.name in faulty
                 ]
             self._report_alarms(machine)
+        self._explanations.sample(statuses)
         self._false_ok_since = {key: self._false_ok_since.get(key, world.now) for key in false_ok}
         for (node, group), since_ns in self._false_ok_since.items():
             if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:

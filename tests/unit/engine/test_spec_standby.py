@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.policy.two_node import explain_not_running
+from hbcore.engine.controller import find_obstacle
 from hbcore.model.config import SECOND
 from tests.support.engine.active_active import (
     PREFERRED_PLACEMENT,
@@ -170,7 +170,7 @@ def test_e9_nothing_runs_until_online_if_the_target_dies_during_a_full_standby(m
     engine = sim.nodes[0].engine
     assert started_groups(sim) == (NONE, NONE) and engine is not None
     now = sim.nodes[0].machine.now
-    assert {explain_not_running(engine.state, g, now) for g in engine.state.groups.values()} == {"standby-here"}
+    assert {find_obstacle(engine.state, g, now) for g in engine.state.groups.values()} == {"standby-here"}
     assert not sim.command(0, "online", node=A).refused
     wait_placement(sim, ALL, NONE, 5)
     assert_no_overlap(sim)

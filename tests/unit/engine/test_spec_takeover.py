@@ -9,9 +9,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import find_obstacle
 from hbcore.engine.groups.lifecycle import STOP_RETRIES, GroupPhase
 from hbcore.engine.policy.protection_gaps import find_protection_gaps
-from hbcore.engine.policy.two_node import explain_not_running
 from hbcore.model.config import SECOND, ClusterConfig, Resource, ResourcePolicy
 from hbcore.model.events import OperationOutcome
 from tests.support.engine.active_active import (
@@ -52,7 +52,7 @@ def phase(sim: TwoNodeSim, number: int, group: str = "web") -> GroupPhase:
 def not_running_reason(sim: TwoNodeSim, number: int, group: str = "web") -> str:
     engine = sim.nodes[number].engine
     assert engine is not None
-    return explain_not_running(engine.state, engine.state.groups[group], sim.nodes[number].machine.now)
+    return find_obstacle(engine.state, engine.state.groups[group], sim.nodes[number].machine.now)
 
 
 def gap_codes(sim: TwoNodeSim, number: int, group: str = "web") -> set[str]:

@@ -303,7 +303,7 @@ def test_claim_backs_off_only_when_the_peer_probes_the_claimed_address() -> None
     assert node.group.claim.started_ns == node.now, "the address is in use, so the claim restarts"
     node.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", node.now))
     assert node.group.claim.backoff_until_ns - node.now == 500 * MS
-    assert two_node.explain_not_running(node.engine.state, node.group, node.now) == "peer-claim"
+    assert two_node.find_ownership_obstacle(node.engine.state, node.group, node.now) == "peer-claim"
 
 
 # -- Stored state, wall clock and overrides ----------------------------------------------------------------------------

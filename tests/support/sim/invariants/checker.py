@@ -27,6 +27,8 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
     L1  No group stays down while the machines, the network and the operator permit it to run (see `liveness`).
     L5  Steps, state writes, starts and stops do not repeat without a cause (see `livelock`).
 
+`HealthObserver` adds R1 and R2: the status shows real obstacles, and advises no refused command (see `explanations`).
+
 Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
 after. The decision table's rows have similar names (S3, S5, S8), but are unrelated.
 """

@@ -259,7 +259,7 @@ def _is_equipped(machine: SimMachine, group: GroupDef) -> bool:
     )
 
 
-def _is_known_to_serve(machine: SimMachine, group: GroupDef) -> bool:
+def is_known_to_serve(machine: SimMachine, group: GroupDef) -> bool:
     """True if the group is served, and its agents can show that. A group in an unknown state satisfies no dependent."""
     agents = _list_agents(machine, group)
     is_unknown = any(agent.is_missing or "status" in agent.failing | agent.hanging for agent in agents)
@@ -269,9 +269,9 @@ def _is_known_to_serve(machine: SimMachine, group: GroupDef) -> bool:
 def _meets_constraints(machine: SimMachine, group: GroupDef) -> bool:
     machines = machine.world.machines
     for other in machine.config.groups:
-        if other.name in group.runs_with and not _is_known_to_serve(machine, other):
+        if other.name in group.runs_with and not is_known_to_serve(machine, other):
             return False
-        if other.name in group.starts_after and not any(_is_known_to_serve(one, other) for one in machines):
+        if other.name in group.starts_after and not any(is_known_to_serve(one, other) for one in machines):
             return False
         is_rival = other.name in group.prefers_apart or group.name in other.prefers_apart
         if is_rival and other.name in machine.kernel.records:

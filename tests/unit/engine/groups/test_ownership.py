@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import find_obstacle
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import ownership_transfer
-from hbcore.engine.policy.two_node import explain_not_running
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import MAX_STORED_MACS
@@ -569,7 +569,7 @@ def test_group_is_not_claimed_while_it_is_stopping() -> None:
     assert node.group.phase is GroupPhase.STOPPING and not node.group.is_owner
     node.run(3000)
     assert node.group.phase is GroupPhase.STOPPING and not node.group.is_owner
-    assert explain_not_running(node.engine.state, node.group, node.now) == "stopping"
+    assert find_obstacle(node.engine.state, node.group, node.now) == "stopping"
 
 
 @pytest.mark.rule("token")
@@ -677,7 +677,7 @@ def test_cloned_node_treats_a_reply_from_its_former_mac_as_a_veto() -> None:
     clone = SingleNode(stored=replace(KNOWN_PEER, own_macs=(FORMER_MAC,)))
     clone.vip_answers, clone.vip_mac = True, FORMER_MAC
     clone.run(20_000)
-    assert not clone.group.is_owner and explain_not_running(clone.engine.state, clone.group, clone.now) == "vip-answers"
+    assert not clone.group.is_owner and find_obstacle(clone.engine.state, clone.group, clone.now) == "vip-answers"
     assert clone.group.address_probe.peer_macs == (FORMER_MAC,)
     clone.step(AddressObserved("eth0", VIP, FORMER_MAC, "announce", clone.now))
     unrelated = SingleNode(stored=KNOWN_PEER)
@@ -707,7 +707,7 @@ def test_nothing_starts_while_a_duplicate_node_name_is_heard() -> None:
         node.step(DuplicateNodeName(node.now, refused=False))
         node.run(100)
     assert node.group.phase is GroupPhase.IDLE and not node.resources_run("start")
-    assert explain_not_running(node.engine.state, node.group, node.now) == "duplicate-name"
+    assert find_obstacle(node.engine.state, node.group, node.now) == "duplicate-name"
     node.run(1000)
     assert node.group.is_owner and node.resources_run("start"), "the takeover proceeds once the duplicate is gone"
 

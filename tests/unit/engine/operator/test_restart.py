@@ -109,7 +109,7 @@ def test_owner_without_its_peer_restarts_at_any_time(is_clean: bool, delay_s: fl
 
 def test_owner_that_is_never_verified_gives_up_the_restart(monkeypatch: pytest.MonkeyPatch) -> None:
     sim = MajoritySim(database_config(2))
-    monkeypatch.setattr(two_node, "_is_ownership_verified", lambda *_: False)
+    monkeypatch.setattr(two_node, "_find_ownership_doubt", lambda *_: "ownership-unverified")
     monkeypatch.setattr(restart, "VERIFY_TIMEOUT_NS", SECOND)
     command = request_restart(sim, 1)
     assert record_changes(sim, 2) == [] and command.failed_ns

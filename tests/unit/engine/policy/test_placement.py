@@ -294,5 +294,5 @@ def test_node_reports_probing_after_peer_loss_until_a_round_completes() -> None:
         node.now += 20 * MS
         node._probes = []  # no probe round completes
         node.step(ReceiveQueueDrained(node.now), PingReplied(PING, node.now - MS, node.now), Tick())
-        reasons.append(two_node.explain_not_running(node.engine.state, node.group, node.now))
-    assert list(dict.fromkeys(reasons)) == ["", "one-way", "probing"]
+        reasons.append(two_node.find_ownership_obstacle(node.engine.state, node.group, node.now))
+    assert list(dict.fromkeys(reasons)) == ["left-to-peer", "probing"]  # it has just released the group (row S2)

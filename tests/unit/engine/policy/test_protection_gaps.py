@@ -10,10 +10,10 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import find_obstacle
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import LATE_WINDOW_NS, PeerLink
 from hbcore.engine.policy.protection_gaps import ProtectionGap, find_protection_gaps, protection_level
-from hbcore.engine.policy.two_node import explain_not_running
 from hbcore.model.config import MS, SECOND, GuardMode, Timing
 from hbcore.model.events import CarrierChanged
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime
@@ -193,7 +193,7 @@ def test_short_token_lifetime_or_slack_needs_realtime_scheduling() -> None:
 def not_running_reason(sim: TwoNodeSim, number: int = 1) -> str:
     engine = sim.nodes[number].engine
     assert engine is not None
-    return explain_not_running(engine.state, web_group(sim, number), sim.world.machines[number].now)
+    return find_obstacle(engine.state, web_group(sim, number), sim.world.machines[number].now)
 
 
 def collect_reasons(sim: TwoNodeSim, seconds: float, number: int = 1) -> list[str]:
@@ -217,7 +217,7 @@ def test_node_booting_alone_reports_each_reason_for_waiting() -> None:
 
 def test_veto_lost_ping_node_and_one_way_contact_are_reported_as_reasons() -> None:
     sim = boot_both()
-    assert not_running_reason(sim) == ""
+    assert not_running_reason(sim) == "left-to-peer"
     sim.cut()
     sim.run(3)
     assert not_running_reason(sim) == "vip-answers"
