@@ -81,6 +81,7 @@ def test_server_that_boots_without_an_agent_does_not_block_the_other_nodes(c: Cl
     c.start()
     wait_started(c, "node1")
     c.power_off("node3")
+    until(lambda: c.status("node2")["quorum"]["votes"] == 2)  # or its old vote would pass for its return
     (c.directory("node3", "config") / "resource.d/db").unlink()
     c.power_on("node3")
     until(lambda: c.status("node2")["quorum"]["votes"] == 3)
