@@ -672,6 +672,8 @@ class _Narrator:
         times += [item.since for item in outages if not self._draft.lost or item.source in self._draft.lost]
         failed = (item.group for item in self._findings if CAUSES[item.kind.cause].scope == "group" and item.group)
         actions = [story.action]
+        if story.kind == "group-down" and self._status.quorum.quorate:  # a home that has shut down is not lost
+            actions = [self._advise_on_failover() or story.action]
         if (restoration := self._advise_on_override(story)) is not None:
             actions = [restoration] if story.kind in ("group-down", "group-pending") else [restoration, story.action]
         if self._is_refused_in_maintenance(story, actions[0]):
@@ -1065,13 +1067,20 @@ class _Narrator:
             return False
         return all(node.contact != "never" for node in self._status.nodes)
 
+    def _advise_on_failover(self, lost_nodes: str = "") -> NextAction | None:
+        """Return how to approve a failover, if a group waits for that. `lost_nodes` defaults to the group's home."""
+        for item in self._findings:
+            if item.code in _DEFERRED_TAKEOVERS and item.group and item.group not in self._unstartable_groups:
+                group = self._cluster.groups[item.group]
+                action = Action(verb="group-start", group=group.name)
+                if node := lost_nodes or (group.home if item.code == "why-home-absent" else ""):
+                    return self._advise("start-group", action=action, node=node, group=group.display_name)
+        return None
+
     def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:
         """Return the advice for nodes that may be off, if no group waits for a proof of that. `node` lists them."""
-        waiting = (item for item in self._findings if item.code in _DEFERRED_TAKEOVERS and item.group)
-        if deferred := [item.group for item in waiting if item.group not in self._unstartable_groups]:
-            group = self._cluster.groups[deferred[0]]
-            action = Action(verb="group-start", group=group.name)
-            return self._advise("start-group", action=action, node=node, group=group.display_name)
+        if failover := self._advise_on_failover(node):
+            return failover
         held = [item.group for item in self._findings if item.code == "maintenance-owner-lost" and item.group]
         if held and all(map(self._cluster.is_known_off, self._draft.lost)):
             return self._advise("start-or-resume", node=node, group=self._cluster.groups[held[0]].display_name)

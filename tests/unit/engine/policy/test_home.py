@@ -77,6 +77,8 @@ def test_shutdown_unpin_stop_and_start_keep_the_home(nodes: int) -> None:
     command(sim, 1, "group-stop")
     command(sim, 1, "group-start")
     assert_waits(sim, 1, "why-home-absent")
+    status = build_status(get_engine(sim, 1), StatusInputs(), sim.node(1).now)
+    assert check_incidents(status)[0].action.command == f"hbctl group start {WEB}"
     sim.node(2).power_off()
     boot(sim, 2)
     sim.run(4)
