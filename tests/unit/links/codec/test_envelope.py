@@ -431,7 +431,7 @@ group_reports = st.builds(
     stays_up=st.booleans(),
     faulty=st.booleans(),
     in_outage=st.booleans(),
-    reservation_unsaved=st.booleans(),
+    home_unsaved=st.booleans(),
 ).map(lambda report: replace(report, stays_up=report.stays_up and report.state is GroupRunState.STARTING))
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(
