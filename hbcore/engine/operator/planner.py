@@ -919,6 +919,8 @@ def _choose_failover_node(state: EngineState, group: Group, now_ns: int) -> str:
     """Return where a failover starts the group if the operator names no node."""
     if home.find_blocker(state, group, state.node_name, now_ns) == Blocker.NO_HOME:
         raise CommandRefusedError("why-no-home", group=group.name)
+    if group.definition.runs_with and (node := state.running_node(group.definition.runs_with[0], now_ns)):
+        return node
     unbound = home.assume_unbound(state, [group.name])
     if target := place_groups(unbound, now_ns, Assumptions(started=frozenset({group.name})))[group.name]:
         return target

@@ -212,6 +212,20 @@ def test_dependent_follows_a_command_but_not_a_failover_of_its_primary(nodes: in
     assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
 
 
+def test_failover_of_a_dependent_chooses_the_node_of_its_primary() -> None:
+    config = replace(with_takeover_delay(build_cluster(3, 2)), timing=TIMING)
+    web, app = config.groups
+    sim = MajoritySim(replace(config, groups=(replace(web, takeover_delay_ns=0), replace(app, runs_with=(WEB,)))))
+    sim.run(1)
+    assert sim.node(2).run_command("standby", "node2") == ""
+    sim.node(1).power_off()
+    sim.run(3)
+    command(sim, 2, "online", "node2", "")
+    assert sim.owners() == ["node3"]
+    command(sim, 2, "group-start", group=APP)
+    assert sim.owners(APP) == ["node3"]
+
+
 @pytest.mark.parametrize("primary_delay_ns", [0, MANUAL_TAKEOVER])
 def test_dependent_that_fails_on_its_home_can_be_moved_after_its_primary(primary_delay_ns: int) -> None:
     config = build_config(2, groups=2)
