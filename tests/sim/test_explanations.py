@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis import incidents
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.engine import controller
-from hbcore.model.config import ClusterConfig
+from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -170,3 +170,13 @@ def test_failover_is_not_advised_for_a_group_that_waits_for_a_stopped_one() -> N
     world.run(2)
     assert list_reasons(world.machines[owner - 1])[0] == "why-home-absent"
     assert find_violated_rules(world) == set()
+
+
+def test_last_owner_of_a_pair_names_the_probe_of_its_peer() -> None:
+    world = start_cluster(build_cluster(2, exclusive_groups=1))
+    world.machines[1].agents["mysqld0", "mysqld"] = AgentBehavior(status_ns=5 * SECOND)
+    for machine in world.machines:
+        machine.power_off()
+        machine.boot()
+    world.run(2)
+    assert list_reasons(world.machines[0]) == ["why-peer-probing"]

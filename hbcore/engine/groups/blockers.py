@@ -93,6 +93,7 @@ class Obstacle(StrEnum):
     PING_TARGET_UNSTABLE = "ping-target-unstable"
     NODE_LIST_DIFFERS = "node-list-differs"
     TIMING_UNCONFIRMED = "timing-unconfirmed"
+    PEER_PROBING = "peer-probing"
     PEER_STOPPING = "waits-for-stop"
     PEER_CLAIMS = "peer-claim"
     LESS_PREFERRED = "less-preferred-waits"

@@ -353,6 +353,8 @@ def _refine_row_obstacle(
     match row.obstacle:
         case Obstacle.INITDEAD if state.peer.may_be_incompatible:
             return Obstacle.UNREADABLE
+        case Obstacle.OWNERSHIP_UNVERIFIED if state.unprobed_nodes(group, now_ns):
+            return Obstacle.PEER_PROBING
         case Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
             return Obstacle.HOST_ANSWERS
         case Obstacle.PROBING_ADDRESS if _may_still_be_stopping(state, group, inputs, now_ns):

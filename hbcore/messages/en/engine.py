@@ -275,6 +275,7 @@ MESSAGES: dict[str, str] = {
     "why-home-unsettled": "failover is manual, and the nodes have yet to compare its home and write it to disk",
     "why-catching-up": "{node} first compares the operators' commands with the other nodes",
     "why-ownership-unverified": "{node} has not yet confirmed that no other node has taken it over",
+    "why-peer-probing": "waiting for {peer} to check whether it runs there",
     "why-left-to-peer": "{node} waits for another node to start it",
     "why-too-few-votes": "waiting for votes: too many nodes vote for another owner, or cannot vote on it yet",
     "why-owner-may-serve": "its previous node is unreachable, and may keep its virtual IP for a few seconds",
