@@ -25,6 +25,8 @@ def find_wait_end_ns(state: EngineState, group: Group, now_ns: int) -> int:
         return 0
     delay_ns = state.lease.deadtime_ns + group.definition.takeover_delay_ns
     if owner := find_lost_owner(state, group, now_ns):
+        if owner in state.blocked_nodes(group):  # it was fenced for a failed stop, so its return would not help
+            return 0
         return (state.peers[owner].heard_ns or state.pulse_started_ns) + delay_ns
     if _may_have_unheard_owner(state, group):
         return state.pulse_started_ns + delay_ns

@@ -13,7 +13,8 @@ from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim
 from tests.support.engine.two_nodes import TwoNodeSim, two_node_config
-from tests.support.sim.configs import build_cluster, with_takeover_delay
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_takeover_delay
 
 
 def boot_pair(takeover_ns: int = MANUAL_TAKEOVER) -> TwoNodeSim:
@@ -88,6 +89,16 @@ def test_planned_moves_and_stops_do_not_wait() -> None:
     sim.until(lambda: sim.vip_owners() == (0,), seconds=5)
     sim.shut_down(0)
     sim.until(lambda: sim.vip_owners() == (1,), seconds=2)
+
+
+@pytest.mark.system
+def test_owner_that_is_fenced_for_a_failed_stop_is_not_awaited() -> None:
+    sim = MajoritySim(with_takeover_delay(with_fence_devices(build_cluster(3, exclusive_groups=1)), 300 * SECOND))
+    sim.node(1).can_boot = False
+    sim.node(1).agents["mysqld0", "mysqld"] = AgentBehavior(failing=frozenset({"stop"}))
+    assert sim.node(2).run_command("standby", "node1") == ""
+    sim.run(12)
+    assert sim.owners("mysqld0") == ["node2"]
 
 
 def test_node_that_reboots_alone_does_not_take_over_a_manual_group() -> None:
