@@ -193,8 +193,11 @@ def test_nodes_are_renamed_as_documented() -> None:
         for node, name in names.items():
             run_block(c, [node], f"hostname {name}; sed -i s/node/db/g /etc/hosts; {PRETEND_SYSTEMD}")
         run_block(c, nodes, rename)
-        run_block(c, ["node1"], start)
-        assert locate_groups(c) == {DB: "db1", APP: "db2"}
+        start_all, rotate_key = start.strip().splitlines()
+        run_block(c, ["node1"], f"! {start_all}")
+        assert take_calls(c, nodes) == [], "a home does not follow a new name"
+        run_block(c, ["node1"], f"hbctl group move {DB} db1 --yes; {rotate_key}")
+        until(lambda: locate_groups(c) == {DB: "db1", APP: "db2"})
         assert take_calls(c, nodes) == ["start db node1", "start app node2"]
         run_block(c, ["node1"], "hbctl config set auto_failback off --yes")
         assert "auto_failback off" in (c.directory("node3", "config") / "ha.cf").read_text()

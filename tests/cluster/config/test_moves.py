@@ -113,6 +113,7 @@ def test_interruption_between_the_versions_is_critical_until_an_operator_continu
             c.kill("node2", "hbcore", "KILL")
             assert command.result()["error"]["code"] == "change-incomplete"
         start_hbcored(c, "node2")
+        until(lambda: "two-way" in [node["contact"] for node in c.status("node1")["nodes"]], 60)
         until(lambda: not list_running(c) and all(c.hbctl(node, "health").code == 2 for node in NODES), 60)
         assert "alarm-change-incomplete" in {alarm["code"] for alarm in c.status("node2")["alarms"]}
         run(c, f"group start {VIP} --yes", code=1)

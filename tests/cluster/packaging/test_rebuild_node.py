@@ -88,6 +88,10 @@ def test_owner_left_in_maintenance_is_not_replaced_by_a_restored_host(admin: Wor
     assert admin.network.fetch_page() == "node2"
     node2.shut_down()
     node2.boot()  # node1 cannot tell it from another machine with a backup of /etc/ha.d
+    # A container can reboot within the deadtime.
+    until(
+        lambda: "lost" in [node["contact"] for node in admin.run_json("status", "--host", "node1")["nodes"]], TIMEOUT_S
+    )
     refusal = admin.run_json("node", "add", "node2", "--host", "node1", "--yes", code=1)
     assert refusal["error"]["code"] == "node-old-may-run"
     node2.shut_down()

@@ -85,6 +85,7 @@ def test_server_that_boots_without_an_agent_does_not_block_the_other_nodes(c: Cl
     (c.directory("node3", "config") / "resource.d/db").unlink()
     c.power_on("node3")
     until(lambda: c.status("node2")["quorum"]["votes"] == 3)
+    until(lambda: all(node["state"] == "online" for node in c.status("node2")["nodes"]))  # node3 has probed
     until(lambda: "alarm-group-state-unknown" not in alarms(c, "node2"))
     assert c.hbctl("node2", "group", "move", GROUP, "node2", "--yes").code == 0
     wait_started(c, "node2")
