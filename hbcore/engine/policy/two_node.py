@@ -158,10 +158,9 @@ def _decide_as_owner(
     if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
         group.ownership.set_contested(True)
         group.log.add("both-hold", "error", "failure", peer=peer)
-    verified = not _find_ownership_doubt(state, group, inputs, now_ns)
-    if not verified and state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
+    if state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
         return HandOver(peer, "isolated-handover")
-    return Keep(verified)
+    return Keep(verified=not _find_ownership_doubt(state, group, inputs, now_ns))
 
 
 def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
@@ -277,7 +276,7 @@ def _decide_as_non_owner(
         return Yield(state.peer.name)
     if _is_obstructing_peer(state, group, inputs, now_ns):
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
-    if row.action is TableAction.CLAIM and not _find_claim_obstacle(state, group, inputs, row, now_ns):
+    if not _find_claim_obstacle(state, group, inputs, row, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)

@@ -79,6 +79,7 @@ NON_OWNER_CASES = [
     ("S3", TableAction.WAIT, replace(ONE_WAY, peer_claims=True)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, one_way_for_deadtime=False)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, vip=VipStatus.PEER)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, connectivity_stable=False)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, exclusive=True, peer_host_alive=True)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, peer=PeerState.NEVER_SEEN)),
     ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity=Connectivity.FAILED)),
@@ -127,6 +128,12 @@ def test_non_owner_inputs_select_the_expected_row(name: str, act: TableAction, i
 def test_every_row_is_reached_by_a_case() -> None:
     assert {row.name for row in OWNER_ROWS} == {name for name, _, _ in OWNER_CASES}
     assert {row.name for row in NON_OWNER_ROWS} == {name for name, _, _ in NON_OWNER_CASES}
+
+
+def test_only_rows_that_claim_have_no_obstacle() -> None:
+    """The policy claims the group whenever it finds no obstacle."""
+    for row in NON_OWNER_ROWS:
+        assert (not row.obstacle) is (row.action is TableAction.CLAIM), row.name
 
 
 def test_rows_are_in_the_documented_order() -> None:
