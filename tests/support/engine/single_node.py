@@ -13,7 +13,7 @@ from hbcore.engine import node_report
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.model.config import MS, SECOND, Resource
+from hbcore.model.config import MS, SECOND, ClusterConfig, Resource
 from hbcore.model.effects import (
     Effect,
     GroupRecord,
@@ -74,6 +74,7 @@ class SingleNode:
         ping_age_ms: How long before startup the last answered ping was sent; None if there was none.
         extra_resources: Appended to the group.
         resumed: Only the daemon has restarted, while pulse kept running.
+        config: A variant of `two_node_config`. It replaces `exclusive` and `no_address`.
 
     Attributes:
         ping_answers: The ping node replies.
@@ -99,8 +100,9 @@ class SingleNode:
         extra_resources: tuple[Resource, ...] = (),
         resumed: bool = False,
         records: tuple[GroupRecord, ...] = (),
+        config: ClusterConfig | None = None,
     ) -> None:
-        self.config = two_node_config(exclusive, no_address=no_address)
+        self.config = config or two_node_config(exclusive, no_address=no_address)
         (group,) = self.config.groups
         self.config = replace(self.config, groups=(replace(group, resources=group.resources + extra_resources),))
         self.now = START_NS
