@@ -124,14 +124,14 @@ def is_peer_starting(state: EngineState, group: Group, now_ns: int) -> bool:
     spares the peer from having to fence a node that is being rebooted. The wait lasts until the peer has started the
     group, because it may revert a promotion if DRBD disconnects before it has read the result.
     """
-    if not group.replicas or state.is_witness or now_ns - group.lifecycle.since_ns >= replication.HANDOVER_WAIT_NS:
+    is_connected = any(replica.state.connected for replica in group.replicas)
+    if not is_connected or now_ns - group.lifecycle.since_ns >= replication.HANDOVER_WAIT_NS:
         return False
     peer = replication.find_peer(state, group)
     report = peer.group_report(group.wire_id)
     if report is not None and report.state is GroupRunState.STARTED:
         return False
-    is_connected = any(replica.state.connected for replica in group.replicas)
-    return is_connected and not find_blocker(state, peer.name, group, now_ns)
+    return not find_blocker(state, peer.name, group, now_ns)
 
 
 def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:

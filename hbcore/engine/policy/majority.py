@@ -109,7 +109,7 @@ def vote_in_maintenance(state: EngineState, group: Group, now_ns: int, *, adopt:
         running = [name for name in _peer_candidates(state, group, now_ns) if reports[name].state in ACTIVE_STATES]
         if adopt or (running and is_stopped):
             _cast_vote(state, group, node if adopt else running[0], now_ns)
-    if not adopt or election.vote != node:
+    if not adopt:
         return False
     elect_self(state, group, now_ns)
     return election.elected_ns > 0 and _count_fresh_votes(state, group, node, now_ns) >= state.majority
