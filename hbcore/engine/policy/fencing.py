@@ -375,7 +375,7 @@ def _can_replace(state: EngineState, node: str, successors: list[str], now_ns: i
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
-    if contact is PeerState.NEVER_SEEN or off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+    if off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
         return False
     is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
     delays_edit = contact is PeerState.LOST and peer.name in state.nodes_delaying_edit(group, now_ns)
