@@ -247,12 +247,12 @@ class SingleNode:
             events += [self._finish_probe(started_ns, probe) for started_ns, probe in due]
             self.step(*events)
 
-    def run_until_claiming(self) -> SingleNode:
+    def run_until_claiming(self, step_ms: int = 20) -> SingleNode:
         """Advance the time without heartbeats until the node claims the group."""
         for _ in range(1000):
             if self.group.phase is GroupPhase.CLAIMING:
                 return self
-            self.run(20)
+            self.run(step_ms, step_ms=step_ms)
         raise AssertionError("it claims nothing")
 
     def _finish_probe(self, started_ns: int, probe: SendProbe) -> ProbeFinished:

@@ -155,6 +155,15 @@ def test_neighbor_renews_the_lease_once_the_peer_is_confirmed_off() -> None:
     assert (node.group.decision, lease.alone) == ("O7", True)
 
 
+@pytest.mark.rule("O8")
+@pytest.mark.parametrize(("two_way", "expected"), [(True, Connectivity.SUSPENDED), (False, Connectivity.FAILED)])
+def test_check_is_suspended_only_in_two_way_contact(two_way: bool, expected: Connectivity) -> None:
+    node = owner()
+    node.ping_answers = False
+    run(node, 1000, node.heartbeat(epoch=4, two_way=two_way, connectivity=Connectivity.FAILED))
+    assert node.last_report().connectivity is expected
+
+
 def test_peer_host_is_not_presumed_alive_within_a_deadtime_of_boot() -> None:
     """The clock starts at boot, so a host that was never seen could pass for one seen just now."""
     now_ns = TIMING.deadtime_ns // 2
@@ -337,6 +346,33 @@ def test_owner_does_not_start_on_an_address_that_its_departed_peer_uses_again() 
     assert (node.group.phase, obstacle(node)) == (GroupPhase.IDLE, Obstacle.ADDRESS_ANSWERS)
 
 
+@pytest.mark.parametrize("has_neighbors", [False, True])
+def test_owner_whose_peer_has_left_starts_without_the_ping_node_if_a_neighbor_answers(has_neighbors: bool) -> None:
+    node = owner()
+    submit(node, Command(CommandVerb.STOP, group="web"))
+    node.step(node.heartbeat(epoch=4, mode=NodeMode.BYE))
+    node.ping_answers = False
+    node.neighbor_answers = has_neighbors
+    run(node, 500)
+    submit(node, Command(CommandVerb.START, group="web"))
+    run(node, 800)
+    assert node.group.phase is (GroupPhase.RUNNING if has_neighbors else GroupPhase.IDLE)
+
+
+@pytest.mark.rule("O7")
+@pytest.mark.parametrize(("config", "runs_ms"), [(WEB, 200), (DATABASE, 200 + GRACE_MS)], ids=["web", "database"])
+def test_isolated_lone_owner_keeps_only_an_exclusive_group_for_the_grace_period(
+    config: ClusterConfig, runs_ms: int
+) -> None:
+    node = owner(config)
+    run(node, 1000)
+    node.ping_answers = False
+    run(node, runs_ms)
+    assert not node.resources_run("stop")
+    run(node, 100)
+    assert node.group.phase is GroupPhase.IDLE
+
+
 # -- A group that is found running -------------------------------------------------------------------------------------
 
 
@@ -506,6 +542,14 @@ def test_longer_timers_delay_a_claim_until_the_peer_is_confirmed_off() -> None:
     assert node.group.phase is GroupPhase.CLAIMING
 
 
+@pytest.mark.parametrize("has_met_peer", [False, True])
+def test_other_node_list_prevents_a_claim_only_by_a_node_that_has_not_met_its_peer(has_met_peer: bool) -> None:
+    node = standby() if has_met_peer else SingleNode(config=WEB)
+    node.step(NodeListMismatch(node.now))
+    run(node, 1300)
+    assert node.group.is_owner is has_met_peer
+
+
 def test_claim_waits_for_the_reply_to_a_ping_sent_after_it_began() -> None:
     node = standby().run_until_claiming()
     node.ping_answers = False
@@ -515,12 +559,17 @@ def test_claim_waits_for_the_reply_to_a_ping_sent_after_it_began() -> None:
     assert node.group.is_owner
 
 
-@pytest.mark.parametrize(("peer_answers", "duration_ms"), [(False, 100), (True, 200)])
-def test_claim_is_shortened_only_if_the_owners_host_is_silent(peer_answers: bool, duration_ms: int) -> None:
-    node = standby()
+@pytest.mark.parametrize(
+    ("config", "peer_answers", "duration_ms"),
+    [(WEB, False, 100), (WEB, True, 200), (replace(DATABASE, timing=replace(TIMING, stop_allowance_ns=0)), False, 200)],
+    ids=["silent", "answering", "exclusive"],
+)
+def test_claim_is_shortened_only_for_a_non_exclusive_group_on_a_silent_host(
+    config: ClusterConfig, peer_answers: bool, duration_ms: int
+) -> None:
+    node = standby(config)
     node.peer_answers = peer_answers
-    run(node, 500)
-    node.run_until_claiming()
+    node.run_until_claiming(step_ms=100)
     run(node, duration_ms - 100)
     assert not node.group.is_owner
     run(node, 100)
