@@ -57,6 +57,7 @@ from hbcore.engine.state import ABSENT_PEER_BLOCKERS, EngineState
 from hbcore.model.config import SECOND, AllFail, is_network_share
 from hbcore.model.effects import RecordStage
 from hbcore.model.heartbeat import CheckHealth, NodeMode
+from hbcore.model.override import PinOverride
 from hbcore.model.replication import DiskState
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
@@ -495,26 +496,27 @@ def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
 
     A move that stayed pending would stop the group unattended whenever its target recovered.
     """
-    pin = state.overrides.get("pin", group.name)
+    pin = state.overrides.get(PinOverride, group.name)
     if pin is None or not state.is_move_pending(group):
         return
     now_s = state.unix_s(now_ns)
-    is_target = pin.value == state.node_name
-    is_return = pins.is_returning(state.overrides, group.name)
-    if is_return and not state.has_same_overrides(now_ns):
+    is_target = pin.node == state.node_name
+    if pin.temporary and not state.has_same_overrides(now_ns):
         return  # the overrides that an undo restores with this pin may arrive in another heartbeat
-    if is_target and group.lifecycle.is_serving and is_return:
-        pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
-        if pin.by == pins.HELD_RETURN_AUTHOR and state.config.has_auto_failback(group.definition):
+    if is_target and group.lifecycle.is_serving and pin.temporary:
+        pins.cancel_move(state.overrides, group.name, now_s=now_s, by_node=state.node_name)
+        if pin.holds_failback and state.config.has_auto_failback(group.definition):
             group.failback.hold()
     elif is_target and group.lifecycle.is_serving:
         pins.complete_move(state.overrides, pin, now_s)
-    elif _has_move_failed(state, group, pin.value, now_ns) or (is_return and _stays_with_primary(state, group, now_ns)):
-        pins.cancel_move(state.overrides, group.name, now_s=now_s, by=state.node_name)
-        if is_target and _has_fault(group) and state.pinned_node(group.name) != pin.value:
+    elif _has_move_failed(state, group, pin.node, now_ns) or (
+        pin.temporary and _stays_with_primary(state, group, now_ns)
+    ):
+        pins.cancel_move(state.overrides, group.name, now_s=now_s, by_node=state.node_name)
+        if is_target and _has_fault(group) and state.pinned_node(group.name) != pin.node:
             group.log.add("pin-removed", "warning", "move")
         else:
-            group.log.add("move-canceled", "warning", "move", to=pin.value)
+            group.log.add("move-canceled", "warning", "move", to=pin.node)
 
 
 def _has_move_failed(state: EngineState, group: Group, target: str, now_ns: int) -> bool:
@@ -538,7 +540,7 @@ def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> N
     """Remove a pin whose node is no longer a member. It would move the group if a node of that name ever joined."""
     node = state.pinned_node(group.name)
     if node and node not in state.config.nodes:
-        state.overrides.withdraw(pins.PIN_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+        state.withdraw_override(PinOverride, group.name, now_ns)
 
 
 def _stop_if_removed(state: EngineState, group: Group, now_ns: int) -> None:

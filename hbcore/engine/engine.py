@@ -19,7 +19,7 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
-from hbcore.engine.membership.off import OFF_OVERRIDE, relay_departures
+from hbcore.engine.membership.off import relay_departures
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
@@ -36,7 +36,7 @@ from hbcore.engine.policy import (
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.target_placement import cache_placement
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import IGNORE_ARP_OVERRIDE, ConfigSync, EngineState, LocalMembership, PulseStatus
+from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.commands import Command, CommandPlan
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import (
@@ -68,6 +68,7 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import Connectivity, NodeReport
+from hbcore.model.override import IgnoreArpOverride, OffOverride
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.timing import compute_lease_timing
 
@@ -159,7 +160,7 @@ class Engine:
         overrides = (
             override
             for override in stored.overrides
-            if resumed or override.kind not in (OFF_OVERRIDE, IGNORE_ARP_OVERRIDE)
+            if resumed or override.kind not in (OffOverride, IgnoreArpOverride)
         )
         self.state = EngineState(
             node_name,

@@ -52,8 +52,8 @@ from hbcore.model.events import (
     WallClockRead,
     WatchdogStatus,
 )
-from hbcore.model.group_identity import IDENTITY_OVERRIDE
 from hbcore.model.heartbeat import AGE_MAX_MS, GroupRunState, OwnershipState
+from hbcore.model.override import IdentityOverride
 
 
 def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[Effect]:
@@ -119,7 +119,7 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             _on_interfaces_read(state, event, now_ns)
         case WallClockRead(unix_ns):
             state.wall_offset_ns = unix_ns - now_ns
-            state.overrides.expire(state.unix_s(now_ns), by=state.node_name)
+            state.overrides.expire(state.unix_s(now_ns), by_node=state.node_name)
         case WatchdogStatus(error):
             _on_watchdog_status(state, error)
         case FenceFinished():
@@ -178,7 +178,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
     report = event.heartbeat.report
     accepted = state.overrides.receive(report.overrides, state.unix_s(now_ns))
     # Log only overrides set by an operator, not those that a node set automatically.
-    if any(override.by not in state.config.nodes and override.kind != IDENTITY_OVERRIDE for override in accepted):
+    if any(item.by_node not in state.config.nodes and item.kind is not IdentityOverride for item in accepted):
         state.log.append(LogEvent("rules-changed", (("node", peer.name),), kind="config"))
     mismatch = any(
         other.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)

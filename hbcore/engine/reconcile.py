@@ -21,6 +21,7 @@ from hbcore.model.config import GroupDef, Resource
 from hbcore.model.effects import RecordStage
 from hbcore.model.group_change import causes_restart, list_resource_keys, list_stops, subtract
 from hbcore.model.heartbeat import NOT_APPLIED, GroupRunState
+from hbcore.model.override import CleanupOverride
 
 # In these phases, new resources are probed in the same way as at startup.
 UNMANAGED_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE)
@@ -32,7 +33,7 @@ UNMANAGED_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.MAINTENANCE)
 def create_group(state: EngineState, definition: GroupDef) -> Group:
     """Return a group that has not been probed yet, and to which no earlier cleanup applies."""
     group = Group.from_definition(definition, state.lease.deadtime_ns)
-    if cleanup := state.overrides.get("clear", group.name):
+    if cleanup := state.overrides.get(CleanupOverride, group.name):
         group.cleanup_version = cleanup.version
     return group
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
@@ -19,14 +19,7 @@ from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator import pins
-from hbcore.engine.operator.overrides import (
-    CATCH_UP_HEARTBEATS,
-    FROZEN_OVERRIDE,
-    NODE_MAINTENANCE_OVERRIDE,
-    MaintenanceOverride,
-    OverrideSet,
-    decode_maintenance,
-)
+from hbcore.engine.operator.overrides import CATCH_UP_HEARTBEATS, OverrideSet
 from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion
@@ -43,7 +36,19 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     Proposal,
 )
-from hbcore.model.omission import OMITTED_OVERRIDE, encode_version
+from hbcore.model.omission import applies_to
+from hbcore.model.override import (
+    FencingOverride,
+    ForcedQuorumOverride,
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    OmissionOverride,
+    Override,
+    OverrideKind,
+    PinOverride,
+    StandbyOverride,
+    StopOverride,
+)
 from hbcore.model.timing import (
     NO_TIMERS,
     LeaseTiming,
@@ -56,14 +61,10 @@ NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it wa
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
-FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
-NO_SBD_OVERRIDE = "no-sbd"  # its subject is a node that fence_sbd cannot reset
-IGNORE_ARP_OVERRIDE = "no-arp"  # its subject is a node, and its value the incarnation that is off despite ARP replies
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
-FORCED_QUORUM_OVERRIDE = "forced"  # its subject is a node, and its value the incarnation on which quorum is forced
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
 
@@ -271,8 +272,8 @@ class EngineState:
     @property
     def quorum_forced(self) -> bool:
         """True while an operator has forced quorum on this node (`hbcore.engine.policy.forced_quorum`)."""
-        incarnation = self.overrides.value(FORCED_QUORUM_OVERRIDE, self.node_name)
-        return bool(incarnation) and incarnation == str(self.membership.incarnation) and self.uses_majority
+        forced = self.overrides.get(ForcedQuorumOverride, self.node_name)
+        return forced is not None and forced.incarnation == self.membership.incarnation and self.uses_majority
 
     def for_display(self) -> EngineState:
         """Return a view for the status and the alarms, which must not modify it (see `PeerView.for_display`)."""
@@ -280,8 +281,8 @@ class EngineState:
 
     def is_forced_peer(self, peer: PeerView) -> bool:
         """True if quorum was forced on the peer, and it is not known to have left or rebooted since."""
-        incarnation = self.overrides.value(FORCED_QUORUM_OVERRIDE, peer.name)
-        return incarnation.isdecimal() and int(incarnation) >= peer.incarnation and not peer.left
+        forced = self.overrides.get(ForcedQuorumOverride, peer.name)
+        return forced is not None and forced.incarnation >= peer.incarnation and not peer.left
 
     def find_forced_node(self, now_ns: int) -> str:
         """Return the node, this one or a live peer, on which quorum is forced; "" if there is none."""
@@ -595,6 +596,14 @@ class EngineState:
             return NodeMode.JOINING  # after this, an unknown state is reported per group
         return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
+    def put_override(self, override: Override, now_ns: int) -> None:
+        """Set or remove an override on this node's own initiative; see `OverrideSet.put`."""
+        self.overrides.put(structs.replace(override, by_node=self.node_name), self.unix_s(now_ns))
+
+    def withdraw_override(self, kind: OverrideKind, subject: str, now_ns: int) -> None:
+        """Remove an obsolete override on this node's own initiative; see `OverrideSet.withdraw`."""
+        self.overrides.withdraw(kind, subject, now_s=self.unix_s(now_ns), by_node=self.node_name)
+
     def has_same_overrides(self, now_ns: int) -> bool:
         """True if every peer in two-way contact reports the overrides that this node has. No other may ever do so."""
         peers = (peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY)
@@ -612,15 +621,17 @@ class EngineState:
         )
 
     def is_standby(self, node: str) -> bool:
-        return self.overrides.value("mode", node) == "standby"
+        return self.overrides.get(StandbyOverride, node) is not None
 
     def is_in_maintenance(self, node: str) -> bool:
-        return bool(self.overrides.value(NODE_MAINTENANCE_OVERRIDE, node))
+        return self.overrides.get(NodeMaintenanceOverride, node) is not None
 
     def maintenance_of(self, group: str) -> MaintenanceOverride | None:
         """Return the group's maintenance override, or None. It is set before the group freezes on any node."""
-        override = self.overrides.get(FROZEN_OVERRIDE, group)
-        return decode_maintenance(override, self.config.nodes) if override is not None and override.value else None
+        override = self.overrides.get(MaintenanceOverride, group)
+        if override is not None and override.owner not in self.config.nodes:
+            return structs.replace(override, owner="")  # a node that has been removed counts as no owner
+        return override
 
     def reports_frozen(self, group: Group) -> bool:
         """True if the group is frozen here, on disk too, and its reported state reflects the current override."""
@@ -644,18 +655,19 @@ class EngineState:
 
     def is_omitted(self, group: str) -> bool:
         """True if the loaded version is an intermediate one that leaves the group out (docs/decisions/0062)."""
-        value = self.overrides.value(OMITTED_OVERRIDE, group)
-        return bool(value) and value == encode_version(self.config.version)
+        omission = self.overrides.get(OmissionOverride, group)
+        return omission is not None and applies_to(omission, self.config.version)
 
     def is_wanted(self, group: str) -> bool:
         """True unless an operator has stopped the group, or it has been removed from the configuration."""
         if group in self.groups and self.groups[group].is_removed:
             return False
-        return self.overrides.value("run", group) != "stopped"
+        return self.overrides.get(StopOverride, group) is None
 
     def pinned_node(self, group: str) -> str:
         """Return the node to which the group is pinned; "" if there is none."""
-        return self.overrides.value("pin", group)
+        pin = self.overrides.get(PinOverride, group)
+        return pin.node if pin is not None else ""
 
     def is_move_pending(self, group: Group) -> bool:
         """True if the group is pinned to a node on which it has not started since the operator moved it.
@@ -736,12 +748,12 @@ class EngineState:
         return group.exclusive or self.config.fences_all_groups
 
     def is_being_fenced(self, node: str) -> bool:
-        return bool(self.overrides.value(FENCING_OVERRIDE, node))
+        return self.overrides.get(FencingOverride, node) is not None
 
     def find_fence_attempt(self, node: str) -> int:
         """Return a number that identifies the current attempt, by any node, to fence `node`; 0 if there is none."""
-        announcement = self.overrides.get(FENCING_OVERRIDE, node)
-        return announcement.version if announcement is not None and announcement.value else 0
+        announcement = self.overrides.get(FencingOverride, node)
+        return announcement.version if announcement is not None else 0
 
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.

@@ -7,6 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from hbcore.model.override import Override, OverrideKind
 from hbcore.model.undo import StateChange
 
 MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
@@ -88,7 +89,7 @@ class CommandPlan(Struct, frozen=True):
         refused: Message code of the reason for refusal, or "" if the command is allowed.
         refused_args: The arguments of that message.
         level: The confirmation required; see `hbcore.api.schema.actions.ActionPlan`.
-        overrides: (kind, subject, value, expires_s) of each override that the command writes.
+        overrides: The overrides and tombstones that the command writes. They get their version and author then.
         expected: (group, node) placements that are expected once the command has completed.
         returns: The groups that an undo takes back to their earlier node, as changes of their location.
     """
@@ -99,6 +100,10 @@ class CommandPlan(Struct, frozen=True):
     refused: str = ""
     refused_args: MessageArgs = ()
     level: int = 2
-    overrides: tuple[tuple[str, str, str, int], ...] = ()
+    overrides: tuple[Override, ...] = ()
     expected: tuple[tuple[str, str], ...] = ()
     returns: tuple[StateChange, ...] = ()
+
+    def list_subjects(self, kind: OverrideKind) -> list[str]:
+        """Return the subjects for which the plan sets or removes an override of this kind."""
+        return [override.subject for override in self.overrides if override.kind is kind]

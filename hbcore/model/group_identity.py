@@ -12,9 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from msgspec import Struct
 
 from hbcore.model.config import GroupDef
-from hbcore.model.override import Override
-
-IDENTITY_OVERRIDE = "identity"
+from hbcore.model.override import IdentityOverride, Override
 
 
 class MatchConflict(Struct, frozen=True):
@@ -66,11 +64,11 @@ def resolve_identities(groups: Iterable[GroupDef], overrides: Iterable[Override]
     claims = {}
     for group in groups:
         subject = _compute_subject(group)
-        claims[group.name] = bindings.get(subject) or Override(IDENTITY_OVERRIDE, subject, group.name, 0)
+        claims[group.name] = bindings.get(subject) or IdentityOverride(subject, group.name)
     identities: dict[str, str] = {}
     for name, binding in sorted(claims.items(), key=lambda claim: -claim[1].version):
-        is_usable = binding.value and binding.value not in identities.values()
-        identities[name] = binding.value if is_usable else binding.subject
+        is_usable = binding.identity not in identities.values()
+        identities[name] = binding.identity if is_usable else binding.subject
     return identities
 
 
@@ -95,24 +93,24 @@ def derive_bindings(
     bindings = []
     for group in new:
         subject = _compute_subject(group)
-        binding = known.get(subject) or Override(IDENTITY_OVERRIDE, subject, group.name, 0)
+        binding = known.get(subject) or IdentityOverride(subject, group.name)
         if group.name in predecessors:
             identity = identities[predecessors[group.name]]
         elif binding.version > parent_number:  # a version that this node lacks has added the group already
-            identity = binding.value
+            identity = binding.identity
         else:
             identity = f"{parent_number + 1}-{subject}"
-        if identity != binding.value:
-            binding = Override(IDENTITY_OVERRIDE, subject, identity, max(parent_number, binding.version) + 1)
+        if identity != binding.identity:
+            binding = IdentityOverride(subject, identity, version=max(parent_number, binding.version) + 1)
         if binding.version:
             bindings.append(binding)
     return tuple(bindings)
 
 
-def _index_bindings(overrides: Iterable[Override]) -> dict[str, Override]:
+def _index_bindings(overrides: Iterable[Override]) -> dict[str, IdentityOverride]:
     """Return the binding that replication would keep for each subject."""
-    bindings = (override for override in overrides if override.kind == IDENTITY_OVERRIDE)
-    return {binding.subject: binding for binding in sorted(bindings, key=lambda item: (item.version, item.value))}
+    bindings = (override for override in overrides if isinstance(override, IdentityOverride))
+    return {binding.subject: binding for binding in sorted(bindings, key=lambda item: (item.version, item.content))}
 
 
 def _compute_subject(group: GroupDef) -> str:

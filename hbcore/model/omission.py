@@ -9,30 +9,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hbcore.model.config import ConfigVersion
-from hbcore.model.override import Override
-
-OMITTED_OVERRIDE = "omitted"
+from hbcore.model.override import OmissionOverride, Override
 
 
-def encode_version(version: ConfigVersion) -> str:
-    """Return the value of an OMITTED_OVERRIDE. The number alone would recur after the restore of a backup."""
-    return f"{version.number}-{version.digest:08x}"
-
-
-def is_parent(value: str, version: ConfigVersion) -> bool:
-    """True if the value of an OMITTED_OVERRIDE names the version just before `version`."""
-    return value.startswith(f"{version.number - 1}-")
+def applies_to(omission: OmissionOverride, version: ConfigVersion) -> bool:
+    """True if the override names `version`."""
+    return (omission.config_number, omission.config_digest) == (version.number, version.digest)
 
 
 def list_omitted(version: ConfigVersion, overrides: Iterable[Override]) -> list[str]:
     """Return the names of the groups that `version` omits."""
-    value = encode_version(version)
-    return [item.subject for item in overrides if item.kind == OMITTED_OVERRIDE and item.value == value]
+    return [item.subject for item in overrides if isinstance(item, OmissionOverride) and applies_to(item, version)]
 
 
 def derive_omissions(version: ConfigVersion, groups: Iterable[str], known: Iterable[Override]) -> tuple[Override, ...]:
     """Return the overrides with which `version` omits the `groups`. They outrank the `known` ones of other versions."""
-    value = encode_version(version)
-    earlier = (item.version for item in known if item.kind == OMITTED_OVERRIDE and item.value != value)
+    earlier = (item.version for item in known if isinstance(item, OmissionOverride) and not applies_to(item, version))
     rank = max(version.number, max(earlier, default=0) + 1)
-    return tuple(Override(OMITTED_OVERRIDE, name, value, rank) for name in groups)
+    return tuple(OmissionOverride(name, version.number, version.digest, version=rank) for name in groups)

@@ -7,11 +7,10 @@ from itertools import permutations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.operator.overrides import HOME_OVERRIDE
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND
 from hbcore.model.heartbeat import MAX_OVERRIDES
-from hbcore.model.override import Override
+from hbcore.model.override import HomeOverride, StopOverride, Tombstone
 from tests.sim.scenarios import random_cluster
 from tests.support.engine.majority import MajoritySim, boot
 from tests.support.engine.state_cache import cached_state
@@ -52,7 +51,9 @@ def add_overrides(sim: MajoritySim) -> None:
     """Give all nodes so many overrides that the replication of a change takes up to 20 heartbeats."""
     for machine in sim.world.machines:
         assert machine.engine is not None
-        machine.engine.state.overrides.merge(Override("run", f"old{n}", "", 1) for n in range(20 * MAX_OVERRIDES))
+        machine.engine.state.overrides.merge(
+            Tombstone(f"old{n}", StopOverride.get_tag(), version=1) for n in range(20 * MAX_OVERRIDES)
+        )
     sim.run(0.5)
 
 
@@ -379,7 +380,7 @@ def test_standby_that_boots_with_a_stray_copy_and_without_a_network_does_not_bec
     sim.run(10)
     assert not sim.node(1).kernel.services
     stored = sim.node(1).kernel.stored.overrides
-    assert "node1" not in [item.value for item in stored if item.kind == HOME_OVERRIDE]
+    assert "node1" not in [item.node for item in stored if isinstance(item, HomeOverride)]
     sim.world.network.interface_faults.clear()
     sim.node(2).boot()
     sim.run(10)

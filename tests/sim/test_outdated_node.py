@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import MAX_OVERRIDES
-from hbcore.model.override import Override
+from hbcore.model.override import PinOverride, Tombstone
 from tests.sim.scenarios.config_follower import SimFiles, SimVersion
 from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
@@ -122,7 +122,9 @@ def test_returning_node_does_not_start_a_group_that_was_stopped_meanwhile(topolo
     assert cluster.run(4) == []
     for peer in first.peers:
         assert peer.engine is not None
-        peer.engine.state.overrides.merge(Override("pin", f"old{n}", "", 1) for n in range(20 * MAX_OVERRIDES))
+        peer.engine.state.overrides.merge(
+            Tombstone(f"old{n}", PinOverride.get_tag(), version=1) for n in range(20 * MAX_OVERRIDES)
+        )
     cluster.repair()
     for _ in range(250):
         assert cluster.run(0.1, "fs") == []

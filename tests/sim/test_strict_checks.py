@@ -19,6 +19,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Resource, Timing
 from hbcore.model.effects import GroupRecord, RecordStage, ResourceRecord, StoredState
 from hbcore.model.events import OperationOutcome, Tick
+from hbcore.model.override import CleanupOverride
 from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch
@@ -136,7 +137,7 @@ def test_endless_state_writes(monkeypatch: pytest.MonkeyPatch, disk_latency_ns: 
 
     def write_again(group: Group, now_ns: int) -> None:
         if state.durable_seq == state.persist_seq:
-            state.overrides.put("clear", "other", "1", now_s=1)
+            state.overrides.put(CleanupOverride("other"), now_s=1)
 
     add_rule(monkeypatch, write_again)
     monkeypatch.setattr(idle_groups, "idle_until_ns", lambda *_: 0)

@@ -41,6 +41,7 @@ from hbcore.model.config import (
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.heartbeat import (
+    MAX_OVERRIDES,
     Connectivity,
     Echo,
     GroupReport,
@@ -54,9 +55,9 @@ from hbcore.model.heartbeat import (
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod
-from hbcore.model.override import Override
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
+from tests.support.links.heartbeats import ALL_OVERRIDES
 from tests.support.paths import ROOT
 from tests.tools import interfaces, wire_format
 
@@ -64,14 +65,6 @@ GOLDEN_DIR = ROOT / "tests/data/golden"
 INTERFACES_FILE = "interfaces.txt"  # unlike FILES, it is not compared exactly; see `interfaces`
 WIRE_FILE = "wire.txt"  # only grows within a wire version; see `wire_format`
 
-OVERRIDES = (
-    Override("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
-    Override("run", "web", "stopped", 2),
-    Override("pin", "web", "node2", 3),
-    Override("clear", "web", "cleared", 4),
-    Override("off", "node3", "77", 5),
-    Override("home", "web", "node1", 6),
-)
 GROUPS = (  # every value of every enumeration, and every flag
     GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
     GroupReport(2, OwnershipState.CLAIMS, 12, 22, False, GroupRunState.STARTING, True, Connectivity.OK, 1),
@@ -92,7 +85,7 @@ HEARTBEAT = Heartbeat(
         GROUPS,
         INTERFACES,
         0xABCDEF01,
-        OVERRIDES,
+        ALL_OVERRIDES[:MAX_OVERRIDES],
         "1.2.3",
         500,
         alarm_flags=0x2345,
@@ -210,7 +203,7 @@ def digests() -> Iterator[str]:
     yield f"group {GROUP.digest():08x}"
     yield f"group-defaults {default_group.digest():08x}"
     yield f"group-guard-off {replace(default_group, guard=GuardMode.OFF).digest():08x}"
-    yield f"overrides {OverrideSet(OVERRIDES).digest():08x}"
+    yield f"overrides {OverrideSet(ALL_OVERRIDES).digest():08x}"
     files = {name: name.encode() for name in config_versions.VERSIONED_FILES}
     yield f"files {config_versions.compute_shared_digest(files)}"
 

@@ -122,6 +122,8 @@ def _describe_type(subject: str, kind: inspect.Type) -> Iterator[tuple[str, str]
                 yield from _describe_type(f"{subject}.{position:02}", item)
         case inspect.UnionType():
             for variant in kind.types:
+                if isinstance(variant, inspect.StructType) and variant.tag is not None:
+                    yield subject, f"tagged {variant.tag}"
                 yield from _describe_type(subject, variant)
         case inspect.CollectionType():
             yield subject, "list" if kind.max_length is None else f"list max_length={kind.max_length}"

@@ -11,13 +11,13 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator import planner, undo
-from hbcore.engine.operator.overrides import GROUP_KINDS, HOME_OVERRIDE, OverrideSet
+from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
 from hbcore.model.omission import derive_omissions
-from hbcore.model.override import Override
+from hbcore.model.override import HomeOverride, Override
 from hbcore.model.undo import Setting, SettingKind, StateChange
 from hbcore.paths import get_state_dir
 
@@ -54,9 +54,9 @@ def list_former_homes(head: StoredVersion, target: StoredVersion) -> tuple[State
     overrides = read_overrides(head)
     overrides.configure(groups, ())
     return tuple(
-        StateChange(SettingKind.HOME, group.name, Setting(home))
+        StateChange(SettingKind.HOME, group.name, Setting(home.node))
         for group in groups
-        if group.name not in existing and (home := overrides.value(HOME_OVERRIDE, group.name))
+        if group.name not in existing and (home := overrides.get(HomeOverride, group.name))
     )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import datetime as dt
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -72,7 +72,6 @@ from hbcore.engine.groups.resource_state import MonitorFinding, ResourcePhase, R
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.policy import eligibility, health, home, interruption, replication
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.target_placement import locate_group
@@ -81,6 +80,14 @@ from hbcore.engine.state import EngineState, definition_differs
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import MS, SECOND, AcceptedRisk, Resource
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, NodeMode
+from hbcore.model.override import (
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    OverrideKind,
+    PinOverride,
+    StandbyOverride,
+    StopOverride,
+)
 
 CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
@@ -203,10 +210,10 @@ def _build_node(state: EngineState, name: str, alarms: list[Alarm], inputs: Stat
 def _explain_node(
     state: EngineState, name: str, node_state: NodeState, contact: PeerState, now_ns: int
 ) -> Iterator[Message]:
-    override = state.overrides.get("mode", name)
+    override = state.overrides.get_entry(StandbyOverride, name)
     if node_state == "standby" and override is not None:
         code = "standby-because" if override.reason else "standby-by"
-        yield make_message(code, by=override.by or "-", reason=override.reason)
+        yield make_message(code, by=override.author or "-", reason=override.reason)
     peer = state.peers.get(name)
     if peer is None:
         return
@@ -530,15 +537,14 @@ def _format_agent(resource: Resource) -> str:
 
 
 def _build_pin(state: EngineState, group: Group) -> LocationOverride | None:
-    node = state.pinned_node(group.name)
-    override = state.overrides.get("pin", group.name)
-    if not node or override is None:
+    override = state.overrides.get(PinOverride, group.name)
+    if override is None:
         return None
     return LocationOverride(
         group=group.name,
-        node=node,
+        node=override.node,
         kind="pin",
-        by=override.by,
+        by=override.author,
         at=_format_iso_time(override.at_s),
         expires=_format_iso_time(override.expires_s) if override.expires_s else None,
         reason=override.reason or None,
@@ -547,18 +553,18 @@ def _build_pin(state: EngineState, group: Group) -> LocationOverride | None:
 
 def _build_overrides(state: EngineState) -> Iterator[StateOverride]:
     """Yield the standby, stop and maintenance overrides whose node or group is still in the configuration."""
-    subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
-    subjects |= {"maintenance": subjects["standby"], "group-maintenance": subjects["stopped"]}
-    kinds = {NODE_MAINTENANCE_OVERRIDE: "maintenance", FROZEN_OVERRIDE: "group-maintenance"}
-    stops = filter(None, (state.overrides.get("run", name) for name in sorted(state.overrides.identities)))
-    others = (override for override in state.overrides.all() if override.kind in ("mode", *kinds))
-    for override in (*others, *stops):
-        kind = override.value and kinds.get(override.kind, override.value)
-        if override.subject in subjects.get(kind, ()):
+    listed: tuple[tuple[str, OverrideKind, Iterable[str]], ...] = (
+        ("group-maintenance", MaintenanceOverride, state.groups),
+        ("maintenance", NodeMaintenanceOverride, state.config.nodes),
+        ("standby", StandbyOverride, state.config.nodes),
+        ("stopped", StopOverride, state.overrides.identities.keys() & state.groups),
+    )
+    for label, kind, subjects in listed:
+        for override in filter(None, (state.overrides.get(kind, subject) for subject in sorted(subjects))):
             yield StateOverride(
-                kind=kind,
+                kind=label,
                 subject=override.subject,
-                by=override.by,
+                by=override.author,
                 at=_format_iso_time(override.at_s),
                 reason=override.reason,
             )

@@ -39,7 +39,7 @@ class AddressConflict(Struct):
 class AcceptedRestart(Struct):
     """An operator's restart that this node has accepted (`hbcore.engine.operator.restart`)."""
 
-    token: str  # identifies the request
+    request_id: tuple[int, ...]  # see `RestartOverride`
     first_service: str  # it and the services after it are restarted
     after_seq: int  # the state write that must succeed before it begins
     accepted_ns: int

@@ -20,16 +20,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec import Struct
 
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.override import Override
+from hbcore.model.override import OffOverride, OffProof
 from hbcore.model.timing import WATCHDOG_RESET_NS
 
 if TYPE_CHECKING:
     from hbcore.engine.groups.group import Group
     from hbcore.engine.membership.peer import PeerView
     from hbcore.engine.state import EngineState
-
-OFF_OVERRIDE = "off"  # its subject is a node, and its value the incarnation that is confirmed to be off
-_DEPARTED = "left:"  # before that value, it marks a relayed departure, which is no `Confirmation`
 
 
 class Confirmation(Struct, frozen=True):
@@ -160,11 +157,10 @@ def relay_departures(state: EngineState, now_ns: int) -> None:
         others = (other for other in state.peers.values() if other.is_in_contact(now_ns))
         if any(other.echo_age_ns(index) < state.lease.deadtime_ns for other in others):
             continue  # that node has only just heard the departure, or hears that the peer is back
-        previous = state.overrides.get(OFF_OVERRIDE, peer.name)
-        version = previous.version + 1 if previous else 1  # the lowest, so that a confirmation normally prevails
-        value = f"{_DEPARTED}{peer.incarnation}"
-        now_s = state.unix_s(now_ns)
-        state.overrides.merge([Override(OFF_OVERRIDE, peer.name, value, version, now_s, by=state.node_name)])
+        departure = OffOverride(
+            peer.name, peer.incarnation, OffProof.DEPARTURE, at_s=state.unix_s(now_ns), by_node=state.node_name
+        )
+        state.overrides.amend(departure)  # with the lowest version, so that a confirmation normally prevails
 
 
 def is_departure_relayed(state: EngineState, peer: PeerView, incarnation: int = 0) -> bool:
@@ -172,8 +168,10 @@ def is_departure_relayed(state: EngineState, peer: PeerView, incarnation: int = 
 
     False if neither is known, as after a boot, because the departure may then be of any age.
     """
-    _, _, departed = state.overrides.value(OFF_OVERRIDE, peer.name).partition(_DEPARTED)
-    return departed.isdecimal() and 0 < max(incarnation, peer.incarnation) <= int(departed)
+    override = state.overrides.get(OffOverride, peer.name)
+    if override is None or override.proof is not OffProof.DEPARTURE:
+        return False
+    return 0 < max(incarnation, peer.incarnation) <= override.incarnation
 
 
 def _get_bit(state: EngineState, peer: PeerView) -> int:
@@ -182,11 +180,11 @@ def _get_bit(state: EngineState, peer: PeerView) -> int:
 
 def find_replicated(state: EngineState, peer: PeerView) -> Confirmation | None:
     """Return the replicated confirmation that the peer is off, even if the peer has restarted since; or None."""
-    override = state.overrides.get(OFF_OVERRIDE, peer.name)
-    if override is None or not override.value.isdecimal():
+    override = state.overrides.get(OffOverride, peer.name)
+    if override is None or override.proof is OffProof.DEPARTURE:
         return None
-    by_device = override.by in state.config.nodes
-    return Confirmation(override.version, int(override.value), by_device, not by_device, override.at_s)
+    by_device = override.proof is OffProof.DEVICE
+    return Confirmation(override.version, override.incarnation, by_device, not by_device, override.at_s)
 
 
 def is_replicated(state: EngineState, peer: PeerView, incarnation: int = 0) -> bool:

@@ -119,7 +119,7 @@ class FenceAttempt(Struct):
     started_ns: int = 0  # 0 if no attempt is in progress
     cancellable: bool = False  # the attempt is automatic, so it ends with its cause
     cancelled: bool = False
-    announced: bool = False  # this daemon has set the "fencing" override for the peer
+    announced: bool = False  # this daemon has set the `FencingOverride` for the peer
     held_count: int = 0  # two-node mode: how many exclusive groups this node reports as held
     held_since_ns: int = 0  # since when this daemon has reported that number
     status_only: bool = False  # the attempt only queries the power state

@@ -32,8 +32,7 @@ from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.events import GroupEnvironment
 from hbcore.model.group_change import get_kind, list_stops, subtract
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
-from hbcore.model.omission import OMITTED_OVERRIDE
-from hbcore.model.override import Override
+from hbcore.model.override import OmissionOverride, Override, Tombstone
 from hbcore.model.undo import StateChange
 
 # The refusals that also apply to a change that is not structural.
@@ -267,7 +266,7 @@ def _assume_loaded(state: EngineState, proposed: ProposedGroups, now_ns: int) ->
     overrides = state.overrides.copy()
     overrides.configure(proposed.groups, proposed.overrides)
     for name in filter(state.is_omitted, state.groups):
-        overrides.amend(OMITTED_OVERRIDE, name, "")
+        overrides.amend(Tombstone.of(OmissionOverride, name))
     stored = {(item.kind, item.subject) for item in overrides.all()}
     if any((item.kind, item.subject) not in stored for item in proposed.overrides):
         raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))

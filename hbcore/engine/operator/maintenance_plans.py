@@ -11,16 +11,11 @@ from collections.abc import Container
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator.overrides import (
-    FROZEN_OVERRIDE,
-    NODE_MAINTENANCE_OVERRIDE,
-    MaintenanceOverride,
-    encode_maintenance,
-)
 from hbcore.engine.policy import dependents, home, maintenance
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import MAINTENANCE_VERBS, Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.override import MaintenanceOverride, NodeMaintenanceOverride, Override, Tombstone
 from hbcore.model.undo import SettingKind
 
 SETTLED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED, GroupRunState.STARTED)
@@ -30,7 +25,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan freezing the groups in the command's scope."""
     if refusal := _check_scope(state, command) or _check_cluster(state, command, now_ns):
         return refusal
-    steps, overrides, awaited = [], [], set[str]()
+    steps, overrides, awaited = [], list[Override](), set[str]()
     for group in dependents.include_related(state, _select_groups(state, command)):
         current, owner = state.maintenance_of(group.name), _find_owner(state, group, now_ns)
         states = state.live_run_states(group, now_ns)
@@ -44,7 +39,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
                     command, "group-in-transition", group=group.name, node=node, state=run_state.name.lower()
                 )
         steps.append(PlanStep("keep", group.name, owner, code="plan-maintenance-on"))
-        overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(owner, ending=False), 0))
+        overrides.append(MaintenanceOverride(group.name, owner))
         awaited.update(set(maintenance.find_unfrozen_peers(state, group, now_ns)) - state.live_peers(now_ns))
     frozen = {step.subject for step in steps}
     warnings: list[tuple[str, MessageArgs]] = [("maintenance-no-failover", ())] if frozen else []
@@ -60,7 +55,7 @@ def plan_on(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     for node in _select_nodes(state, command):
         if not state.is_in_maintenance(node):
             steps.append(PlanStep("mode", node, node, code="mode-maintenance", args=(("node", node),)))
-            overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "on", 0))
+            overrides.append(NodeMaintenanceOverride(node))
     if not overrides:
         return _refuse(command, "already-in-maintenance")
     return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
@@ -70,7 +65,7 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan ending the maintenance of the groups and nodes in the command's scope."""
     if refusal := _check_scope(state, command):
         return refusal
-    steps, overrides = [], []
+    steps, overrides = [], list[Override]()
     warnings: list[tuple[str, MessageArgs]] = []
     ending = _select_ending(state, command)
     for name, current in ending.items():
@@ -87,18 +82,18 @@ def plan_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
         is_adoptable = not code and bool(maintenance.find_instances(state, group, now_ns))
         if is_adoptable and not home.permits(state, group, owner, now_ns):
             steps.append(PlanStep("override", group.name, owner, code="plan-new-home", args=(("node", owner),)))
-        overrides.append((FROZEN_OVERRIDE, group.name, encode_maintenance(current.owner, ending=True), 0))
+        overrides.append(MaintenanceOverride(group.name, current.owner, ending=True))
     for name in _select_unknown_groups(state, command):
         if unknown := state.maintenance_of(name):
             # Only a node that has the group completes the exit, so without such a server the override is removed here.
             code, _ = maintenance.find_unknown_group_obstacle(state, name, now_ns)
-            value = encode_maintenance(unknown.owner, ending=True) if code else ""
+            end = MaintenanceOverride(name, unknown.owner, ending=True)
             steps.append(PlanStep("override", name, unknown.owner, code="plan-maintenance-off-unknown"))
-            overrides.append((FROZEN_OVERRIDE, name, value, 0))
+            overrides.append(end if code else Tombstone.of(MaintenanceOverride, name))
     for node in _select_nodes(state, command):
         if state.is_in_maintenance(node):
             steps.append(PlanStep("mode", node, node, code="mode-online", args=(("node", node),)))
-            overrides.append((NODE_MAINTENANCE_OVERRIDE, node, "", 0))
+            overrides.append(Tombstone.of(NodeMaintenanceOverride, node))
     if not overrides:
         return _refuse(command, "not-in-maintenance")
     return CommandPlan(command, tuple(steps), tuple(warnings), overrides=tuple(overrides))
@@ -176,7 +171,7 @@ def _select_unknown_groups(state: EngineState, command: Command) -> list[str]:
     """
     if command.verb is CommandVerb.UNDO or command.node or command.group:
         return []
-    frozen = (override for override in state.overrides.all() if override.kind == FROZEN_OVERRIDE)
+    frozen = (override for override in state.overrides.all() if isinstance(override, MaintenanceOverride))
     return [override.subject for override in frozen if override.subject not in state.groups]
 
 

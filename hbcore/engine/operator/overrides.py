@@ -8,13 +8,27 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterable
+from typing import TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from hbcore.model.config import GroupDef
-from hbcore.model.group_identity import IDENTITY_OVERRIDE, resolve_identities
+from hbcore.model.group_identity import resolve_identities
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME, MAX_OVERRIDES, MAX_REASON, is_valid_name
-from hbcore.model.override import Override
+from hbcore.model.override import (
+    HomeOverride,
+    IdentityOverride,
+    MaintenanceOverride,
+    MovedOverride,
+    NodeMaintenanceOverride,
+    Override,
+    OverrideBase,
+    OverrideKind,
+    PinOverride,
+    StopOverride,
+    Tombstone,
+)
 
 MAX_STORED_OVERRIDES = 16 * MAX_GROUPS  # every kind for every group, and room for nodes and deleted groups
 # Enough to send a full set twice. Sets that still differ may never converge, which must not prevent every start.
@@ -22,39 +36,16 @@ CATCH_UP_HEARTBEATS = 2 * MAX_STORED_OVERRIDES // MAX_OVERRIDES
 # A new value skips this many versions of the one that it replaces. A node that has missed it can still amend the old
 # one twice, by canceling a move and letting the restored pin expire, and must not outrank it.
 RESERVED_VERSIONS = 2
-FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE = "frozen", "maint"
-HOME_OVERRIDE = "home"  # see hbcore.engine.policy.home
 # These belong to a group's identity. A maintenance, cleanup or restart concerns the resources that run under its name.
-GROUP_KINDS = frozenset({"run", "pin", "moved", HOME_OVERRIDE})
+GROUP_KINDS = frozenset({StopOverride, PinOverride, MovedOverride, HomeOverride})
 _MAX_GENUINE_VERSION = 2**40  # far above any Unix time, by which a maintenance is numbered
 _VERSIONS_PER_SECOND = 1000
 
-
-class MaintenanceOverride(msgspec.Struct, frozen=True):
-    """The decoded FROZEN_OVERRIDE of a group in maintenance."""
-
-    version: int
-    owner: str  # the node that ran the group when the maintenance began; "" if none did
-    ending: bool  # the operator has turned the maintenance off, but that has not taken effect yet
-
-
-def encode_maintenance(owner: str, *, ending: bool) -> str:
-    """Return the value of a FROZEN_OVERRIDE. A very long node name is truncated to fit into a heartbeat."""
-    return f"{'end' if ending else 'on'}:{owner}"[:MAX_NAME]
-
-
-def decode_maintenance(override: Override, nodes: Iterable[str]) -> MaintenanceOverride:
-    """Decode a FROZEN_OVERRIDE that is set. An owner that is not among `nodes` counts as none."""
-    ending = override.value.startswith("end:")
-    owner = next((node for node in nodes if encode_maintenance(node, ending=ending) == override.value), "")
-    return MaintenanceOverride(override.version, owner, ending)
+_Record = TypeVar("_Record", bound=OverrideBase)
 
 
 class OverrideSet:
-    """The latest override for each (kind, subject).
-
-    An override is removed by setting its value to "". The entry remains as a tombstone, so that the removal is
-    replicated like any other change.
+    """The latest override or tombstone for each (kind, subject).
 
     The GROUP_KINDS are stored and replicated under the group's identity (docs/decisions/0061). That is their subject
     in the constructor, `configure`, `all`, `receive` and `select_batch`. The other methods use `GroupDef.name`.
@@ -64,7 +55,7 @@ class OverrideSet:
     """
 
     def __init__(self, overrides: Iterable[Override] = ()) -> None:
-        self._overrides: dict[tuple[str, str], Override] = {
+        self._overrides: dict[tuple[OverrideKind, str], Override] = {
             (override.kind, override.subject): override for override in overrides if is_valid_name(override.subject)
         }
         self._digest: int | None = None
@@ -84,7 +75,7 @@ class OverrideSet:
         other.identities = self.identities
         return other
 
-    def _resolve_subject(self, kind: str, subject: str) -> str:
+    def _resolve_subject(self, kind: OverrideKind, subject: str) -> str:
         if kind not in GROUP_KINDS:
             return subject
         if subject in self.identities:
@@ -94,88 +85,87 @@ class OverrideSet:
 
     def all(self) -> tuple[Override, ...]:
         """Return all overrides, including tombstones, sorted by kind and subject."""
-        return tuple(self._overrides[key] for key in sorted(self._overrides))
+        return tuple(sorted(self._overrides.values(), key=lambda override: (override.kind.get_tag(), override.subject)))
 
     @property
     def max_version(self) -> int:
         """The highest version seen, which serves as a Lamport clock; 0 if the set is empty."""
         return max((override.version for override in self._overrides.values()), default=0)
 
-    def get(self, kind: str, subject: str) -> Override | None:
+    def get(self, kind: type[_Record], subject: str) -> _Record | None:
+        """Return the override of this kind for `subject`, or None if it is not set."""
+        override = self.get_entry(kind, subject)
+        return override if isinstance(override, kind) else None
+
+    def get_entry(self, kind: OverrideKind, subject: str) -> Override | None:
+        """Like `get`, but return the tombstone of an override that has been removed."""
         override = self._overrides.get((kind, self._resolve_subject(kind, subject)))
         if override is None or override.subject == subject:
             return override
-        return msgspec.structs.replace(override, subject=subject)
+        return replace(override, subject=subject)
 
-    def value(self, kind: str, subject: str) -> str:
-        """Return the current value of an override, or "" if it is not set."""
-        override = self._overrides.get((kind, self._resolve_subject(kind, subject)))
-        return override.value if override is not None else ""
-
-    def expire(self, now_s: int, by: str) -> None:
+    def expire(self, now_s: int, by_node: str) -> None:
         """Replace expired overrides with tombstones.
 
         Expiry is replicated from the first node that notices it, so clock skew cannot make the nodes disagree.
 
         Args:
             now_s: Unix time in seconds.
-            by: The author to record in the tombstones.
+            by_node: The node to record in the tombstones.
         """
         for override in self.all():
-            if override.value and override.expires_s and now_s >= override.expires_s:
-                self._merge_stored([_make_tombstone(override, now_s, by)])
+            if not isinstance(override, Tombstone) and override.expires_s and now_s >= override.expires_s:
+                self._merge_stored([_make_tombstone(override, now_s, by_node)])
 
-    def withdraw(self, kind: str, subject: str, *, now_s: int, by: str) -> None:
+    def withdraw(self, kind: OverrideKind, subject: str, *, now_s: int, by_node: str) -> None:
         """Remove an override that has become obsolete, without outranking a newer one that this node has missed."""
-        current = self.get(kind, subject)
-        if current is not None and current.value:
-            self.merge([_make_tombstone(current, now_s, by)])
+        if current := self.get(kind, subject):
+            self.merge([_make_tombstone(current, now_s, by_node)])
 
-    def put(
-        self, kind: str, subject: str, value: str, *, now_s: int, by: str = "", reason: str = "", expires_s: int = 0
-    ) -> bool:
-        """Set an override with a new version, or remove it if `value` is "".
+    def put(self, override: Override, now_s: int) -> None:
+        """Store an override or a tombstone with a new version, and with the Unix time `now_s`.
 
-        Setting the same non-empty value again also creates a new version. `now_s` and `expires_s` are Unix times in
-        seconds; an `expires_s` of 0 means no expiry. `by` and `reason` are truncated to fit in a heartbeat.
-
-        Returns:
-            False if nothing changed because the override to remove was not set.
+        Setting the same override again also creates a new version, but removing one that is not set changes nothing.
+        `by` and `reason` are truncated to fit in a heartbeat.
         """
-        current = self.get(kind, subject)
-        if current is not None and current.value == value and not value:
-            return False
-        if current is None and not value:
-            return False
-        version = self._next_version(kind, subject, value, now_s)
-        subject = self._resolve_subject(kind, subject)
-        override = Override(kind, subject, value, version, now_s, expires_s, by[:64], reason[:MAX_REASON])
-        self._overrides[kind, subject] = override
+        if isinstance(override, Tombstone) and self.get(override.kind, override.subject) is None:
+            return
+        subject = self._resolve_subject(override.kind, override.subject)
+        self._overrides[override.kind, subject] = replace(
+            override,
+            subject=subject,
+            version=self._next_version(override, now_s),
+            at_s=now_s,
+            by=override.by[:MAX_NAME],
+            reason=override.reason[:MAX_REASON],
+        )
         self._digest = None
-        return True
 
-    def _next_version(self, kind: str, subject: str, value: str, now_s: int) -> int:
+    def _next_version(self, override: Override, now_s: int) -> int:
         """Return the version for a new value, which normally outranks every override that this node has seen.
 
         A node that returns must not end a maintenance that began in its absence. The beginning is therefore numbered by
         the Unix time, and the end gets the lowest version that replaces it. Nor must it replace a later home
         with one that it had no time to replicate, so those are numbered by the Unix time at least.
         """
-        current = self.get(kind, subject)
-        if kind not in (FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE):
-            reserved = current.version + RESERVED_VERSIONS if current is not None and current.value else 0
-            return max(self.max_version, reserved, now_s if kind == HOME_OVERRIDE else 0) + 1
-        return max(current.version + 1 if current is not None else 1, now_s if value.startswith("on") else 0)
+        kind = override.kind
+        if kind not in (MaintenanceOverride, NodeMaintenanceOverride):
+            current = self.get(kind, override.subject)
+            reserved = current.version + RESERVED_VERSIONS if current is not None else 0
+            return max(self.max_version, reserved, now_s if kind is HomeOverride else 0) + 1
+        is_end = isinstance(override, Tombstone) or (isinstance(override, MaintenanceOverride) and override.ending)
+        return max(self._next_lowest_version(override), 0 if is_end else now_s)
 
-    def amend(self, kind: str, subject: str, value: str, *, by: str = "") -> None:
-        """Change the value of an existing override, using the lowest version that replaces it.
+    def _next_lowest_version(self, override: Override) -> int:
+        current = self.get_entry(override.kind, override.subject)
+        return current.version + 1 if current is not None else 1
 
-        A removal made in this way never outranks a command from a node that had seen the override, however late the
-        removal is replicated.
+    def amend(self, override: Override) -> None:
+        """Store an override with the lowest version that replaces the present one, if there is one.
+
+        It never outranks a command from a node that had seen the present one, however late it is replicated.
         """
-        current = self._overrides[kind, self._resolve_subject(kind, subject)]
-        amended = msgspec.structs.replace(current, value=value, version=current.version + 1, by=by or current.by)
-        self._merge_stored([amended])
+        self.merge([replace(override, version=self._next_lowest_version(override))])
 
     def receive(self, overrides: Iterable[Override], now_s: int) -> list[Override]:
         """Like `merge`, for a peer's overrides, but ignore versions that only a forger can have reached.
@@ -193,7 +183,7 @@ class OverrideSet:
         New keys are dropped once the set has MAX_STORED_OVERRIDES entries.
         """
         return self._merge_stored(
-            msgspec.structs.replace(item, subject=self._resolve_subject(item.kind, item.subject)) for item in overrides
+            replace(item, subject=self._resolve_subject(item.kind, item.subject)) for item in overrides
         )
 
     def _merge_stored(self, overrides: Iterable[Override]) -> list[Override]:
@@ -210,14 +200,14 @@ class OverrideSet:
             self._overrides[key] = override
             self._digest = None
             accepted.append(override)
-        if any(override.kind == IDENTITY_OVERRIDE for override in accepted):
+        if any(override.kind is IdentityOverride for override in accepted):
             self.identities = resolve_identities(self._groups, self._overrides.values())
         return accepted
 
     def digest(self) -> int:
-        """Return a CRC-32 of the kind, subject, value and version of all overrides, to compare with a peer's."""
+        """Return a CRC-32 of the kind, subject, content and version of all overrides, to compare with a peer's."""
         if self._digest is None:
-            entries = [(override.kind, override.subject, override.value, override.version) for override in self.all()]
+            entries = [(item.kind.get_tag(), item.subject, item.content, item.version) for item in self.all()]
             self._digest = zlib.crc32(msgspec.msgpack.encode(entries))
         return self._digest
 
@@ -233,9 +223,10 @@ class OverrideSet:
         return (overrides + overrides)[start : start + MAX_OVERRIDES]
 
 
-def _make_tombstone(override: Override, now_s: int, by: str) -> Override:
-    return Override(override.kind, override.subject, "", override.version + 1, now_s, by=by[:MAX_NAME])
+def _make_tombstone(override: OverrideBase, now_s: int, by_node: str) -> Tombstone:
+    tombstone = Tombstone.of(override.kind, override.subject)
+    return replace(tombstone, version=override.version + 1, at_s=now_s, by_node=by_node)
 
 
-def _merge_priority(override: Override) -> tuple[int, str, str]:
-    return override.version, override.value, override.by
+def _merge_priority(override: Override) -> tuple[int, tuple[str, ...], str]:
+    return override.version, override.content, override.author

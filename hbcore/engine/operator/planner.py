@@ -27,14 +27,9 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off, quorum
-from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.operator import maintenance_plans, pins, restart, undo
-from hbcore.engine.operator.overrides import (
-    FROZEN_OVERRIDE,
-    HOME_OVERRIDE,
-    NODE_MAINTENANCE_OVERRIDE,
-    OverrideSet,
-)
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
 from hbcore.engine.policy import (
@@ -58,13 +53,7 @@ from hbcore.engine.policy.target_placement import (
     place_groups,
 )
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import (
-    FORCED_QUORUM_OVERRIDE,
-    IGNORE_ARP_OVERRIDE,
-    STOPPED_STATES,
-    EngineState,
-    definition_differs,
-)
+from hbcore.engine.state import STOPPED_STATES, EngineState, definition_differs
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
     SUSPENSION_REASON,
@@ -77,9 +66,23 @@ from hbcore.model.commands import (
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import CheckHealth, GroupRunState
+from hbcore.model.override import (
+    CleanupOverride,
+    ForcedQuorumOverride,
+    HomeOverride,
+    IgnoreArpOverride,
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    OffOverride,
+    OffProof,
+    Override,
+    PinOverride,
+    StandbyOverride,
+    StopOverride,
+    Tombstone,
+)
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_conflict, is_restored, list_changes
 
-STOP_CONFIRMED = "confirmed"  # value of a "clear" override: the operator has stopped the blocked resources by hand
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
@@ -143,8 +146,8 @@ def execute_plan(
     plan, command = event.plan, event.plan.command
     actor, stored = event.actor, state.to_stored()
     apply_overrides(state.overrides, plan, state.unix_s(now_ns), actor.name or str(actor.uid), actor.reason)
-    for kind, subject, _, _ in plan.overrides:
-        if kind == HOME_OVERRIDE and subject in state.groups:
+    for subject in plan.list_subjects(HomeOverride):
+        if subject in state.groups:
             home.confirm(state, state.groups[subject])
     if command.verb in (CommandVerb.FENCE, CommandVerb.DRBD_PROMOTE):
         state.membership.may_start_alone = True
@@ -167,26 +170,28 @@ def execute_plan(
 
 def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:
     """Write a plan's overrides, with the given Unix time, author and reason."""
-    for kind, subject, value, expires_s in plan.overrides:
-        comment = undo.find_reason(plan.command, kind, subject) or reason
-        if kind == pins.PIN_OVERRIDE:
-            pins.set_pin(overrides, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
+    for planned in plan.overrides:
+        override = replace(
+            planned, by=by, reason=undo.find_reason(plan.command, planned.kind, planned.subject) or reason
+        )
+        if isinstance(override, PinOverride):
+            pins.set_pin(overrides, override, now_s)
         else:
-            overrides.put(kind, subject, value, now_s=now_s, by=by, reason=comment, expires_s=expires_s)
+            overrides.put(override, now_s)
     for change in plan.returns:
         pins.begin_return(overrides, change.subject, change.before.value, now_s=now_s, held=change.before.held)
 
 
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
-    """Clear the failures of each group that has a new "clear" override.
+    """Clear the failures of each group that has a new `CleanupOverride`.
 
     `hbctl group cleanup` is replicated as an override so that it takes effect on all nodes, whichever one received it.
     """
     for group in state.groups.values():
-        override = state.overrides.get("clear", group.name)
+        override = state.overrides.get(CleanupOverride, group.name)
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
-            _clear_failures(group, now_ns, confirms_stop=override.value == STOP_CONFIRMED)
+            _clear_failures(group, now_ns, confirms_stop=override.confirms_stop)
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
@@ -220,20 +225,18 @@ def forecast_placement(state: EngineState, overrides: OverrideSet, now_ns: int) 
     future = dataclasses.replace(state, overrides=overrides)
     enabled = [name for name in state.groups if future.is_enabled(name)]
 
-    def has_changed(kind: str, subject: str) -> bool:
-        return overrides.get(kind, subject) != state.overrides.get(kind, subject)
+    def is_cleared(group: str) -> bool:
+        return overrides.get(CleanupOverride, group) != state.overrides.get(CleanupOverride, group)
 
     assumed = Assumptions(
         online=frozenset(node for node in state.config.nodes if state.is_standby(node) and not future.is_standby(node)),
         started=frozenset(name for name in enabled if not state.is_enabled(name)),
-        cleared=frozenset(name for name in enabled if has_changed("clear", name)),
+        cleared=frozenset(filter(is_cleared, enabled)),
     )
     return place_groups(future, now_ns, assumed)
 
 
-def _forecast_writes(
-    state: EngineState, command: Command, now_ns: int, *writes: tuple[str, str, str, int]
-) -> dict[str, str]:
+def _forecast_writes(state: EngineState, command: Command, now_ns: int, *writes: Override) -> dict[str, str]:
     """Return the target placement after the command has made `writes`, which are as in `CommandPlan.overrides`."""
     return _forecast_plan(state, CommandPlan(command, overrides=writes), now_ns)
 
@@ -464,13 +467,13 @@ def _add_homes(state: EngineState, plan: CommandPlan, destinations: Mapping[str,
                 homes[group.name] = node
     steps = list(plan.steps)
     overrides = list(plan.overrides)
-    repinned = {subject for kind, subject, _, _ in plan.overrides if kind == pins.PIN_OVERRIDE}
+    repinned = plan.list_subjects(PinOverride)
     for name, node in homes.items():
         steps.append(_build_home_step(name, node))
-        overrides.append((HOME_OVERRIDE, name, node, 0))
+        overrides.append(HomeOverride(name, node))
         if name not in repinned and state.pinned_node(name) not in ("", node):  # the group would never return there
             steps.append(_build_pin_step(name, "", state.pinned_node(name), 0))
-            overrides.append((pins.PIN_OVERRIDE, name, "", 0))
+            overrides.append(Tombstone.of(PinOverride, name))
     return replace(plan, steps=tuple(steps), overrides=tuple(overrides))
 
 
@@ -573,7 +576,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
     groups_to_move = [group for group in held if state.is_enabled(group.name) or group.frozen]
     local = (group for group in state.groups.values() if locate_group(state, group, now_ns) == node)
     state = home.assume_unbound(state, _list_serving(state, local, now_ns))
-    standby = ("mode", node, "standby", 0)
+    standby = StandbyOverride(node)
     if all_groups:
         targets = _forecast_writes(state, command, now_ns, standby)
         steps = _build_evacuation_steps(state, groups_to_move, node, targets, now_ns)
@@ -610,7 +613,7 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
     if not state.is_standby(node):
         raise CommandRefusedError("not-standby", node=node)
     steps = [PlanStep("mode", node, node, "", -1, "mode-online", (("node", node),))]
-    online = ("mode", node, "", 0)
+    online = Tombstone.of(StandbyOverride, node)
     targets = _forecast_writes(state, command, now_ns, online)
     for group in state.groups.values():
         if state.is_enabled(group.name) and state.failback_node(group) == node:
@@ -672,7 +675,7 @@ def _build_requested_moves(
         group = state.groups[name]
         steps[name] = _build_move_step(state, group, locate_group(state, group, now_ns), node, now_ns)
     while moves := [step for step in steps.values() if step.kind == "move"]:
-        targets = _forecast_writes(state, command, now_ns, *(("pin", step.subject, step.to, 0) for step in moves))
+        targets = _forecast_writes(state, command, now_ns, *(PinOverride(step.subject, step.to) for step in moves))
         overruled = [
             step for step in moves if targets[step.subject] != step.to and _has_constraints(state, step.subject)
         ]
@@ -710,7 +713,7 @@ def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep],
         command,
         (*steps, *pin_steps),
         tuple(warnings),
-        overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
+        overrides=tuple(PinOverride(move.subject, move.to, expires_s=expires_s) for move in moves),
         expected=tuple((move.subject, move.to) for move in moves),
     )
     return _add_homes(state, plan, dict(plan.expected))
@@ -750,12 +753,12 @@ def list_misplaced_groups(state: EngineState, command: Command, now_ns: int) -> 
     node = command.node or state.node_name
 
     def is_placed(group: Group) -> bool:
-        pin = state.overrides.get(pins.PIN_OVERRIDE, group.name)
-        if pin is None or not pin.value:
+        pin = state.overrides.get(PinOverride, group.name)
+        if pin is None:
             return state.preferred_node(group) == node
-        if pins.is_returning(state.overrides, group.name):  # that pin ends when the group arrives
+        if pin.temporary:  # that pin ends when the group arrives
             return False
-        return (pin.value, pin.expires_s) == (node, _compute_pin_expiry(state, command, now_ns))
+        return (pin.node, pin.expires_s) == (node, _compute_pin_expiry(state, command, now_ns))
 
     if command.verb is CommandVerb.MOVE:
         groups = [state.groups[command.group]]
@@ -791,13 +794,13 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
         raise CommandRefusedError("not-pinned", group=group.name)
     steps = [PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))]
     if state.is_enabled(group.name):
-        targets = _forecast_writes(state, command, now_ns, ("pin", group.name, "", 0))
+        targets = _forecast_writes(state, command, now_ns, Tombstone.of(PinOverride, group.name))
         steps += filter(None, [_build_failback_step(state, group, state.preferred_node(group), targets, now_ns, ())])
     return CommandPlan(
         command,
         tuple(steps),
         level=1,
-        overrides=(("pin", group.name, "", 0),),
+        overrides=(Tombstone.of(PinOverride, group.name),),
         expected=tuple((step.subject, step.to) for step in steps if step.kind == "move"),
     )
 
@@ -812,12 +815,12 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         return _plan_failover(state, command, [group], _choose_failover_node(state, group, now_ns), now_ns)
     if (code := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
         waiting = PlanStep("blocked", group.name, code=code)  # lifting a stop approves no failover
-        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
-        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
     if obstacle := eligibility.find_replica_obstacle(state, group, now_ns):
         raise CommandRefusedError("start-no-replica", group=group.name, node=obstacle[1], reason=obstacle[0])
     blocker = "" if state.is_enabled(group.name) else replication.find_local_blocker(state, group, now_ns)
@@ -826,11 +829,13 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     ):
         # The stop is still lifted, because `hbctl drbd promote` does not start a stopped group.
         waiting = PlanStep("blocked", group.name, state.node_name, code=blocker)
-        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = _build_start_step(state, group, _forecast_writes(state, command, now_ns, ("run", group.name, "", 0)), now_ns)
+    step = _build_start_step(
+        state, group, _forecast_writes(state, command, now_ns, Tombstone.of(StopOverride, group.name)), now_ns
+    )
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if step.kind == "blocked":
         expected = ()
@@ -844,7 +849,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         command,
         (step,),
         level=1,
-        overrides=(("run", group.name, "", 0),),
+        overrides=(Tombstone.of(StopOverride, group.name),),
         expected=expected,
     )
 
@@ -960,11 +965,11 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan stopping a group. If its holder is unreachable, the stop takes effect once communication resumes."""
     group = _require_group(state, command)
     if not state.is_wanted(group.name):
-        stop = state.overrides.get("run", group.name)
+        stop = state.overrides.get(StopOverride, group.name)
         if stop is None or stop.reason != SUSPENSION_REASON:
             raise CommandRefusedError("already-stopped", group=group.name)
         step = PlanStep("override", group.name, state.node_name, "", -1, "plan-stop-kept", (("group", group.name),))
-        return CommandPlan(command, (step,), level=1, overrides=(("run", group.name, "stopped", 0),))
+        return CommandPlan(command, (step,), level=1, overrides=(StopOverride(group.name),))
     location = locate_group(state, group, now_ns)
     steps = [
         PlanStep("stop", tracker.resource.name, location, group=group.name)
@@ -984,7 +989,7 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         tuple(steps),
         tuple(warnings),
         level=3,
-        overrides=(("run", group.name, "stopped", 0),),
+        overrides=(StopOverride(group.name),),
         expected=expected,
     )
 
@@ -1008,8 +1013,7 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
     if command.resource not in ("", services[0]):
         code, args = "plan-restart-after-address", (*args, ("address", command.resource))
     step = PlanStep("move", group.name, owner, owner, code=code, args=args)
-    value = restart.build_request(state, group, owner, services[0])
-    request = (restart.RESTART_OVERRIDE, group.name, value, state.unix_s(now_ns) + restart.REQUEST_LIFETIME_S)
+    request = restart.build_request(state, group, owner, services[0], now_ns)
     steps = (step, *forecast_dependent_restarts(state, group, now_ns))
     return CommandPlan(command, steps, overrides=(request,), expected=tuple((item.subject, item.to) for item in steps))
 
@@ -1042,7 +1046,7 @@ def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> Co
             )
         )
     preferred_node = state.failback_node(group)
-    overrides = (("clear", group.name, "cleared", 0),)
+    overrides = (CleanupOverride(group.name),)
     targets = _forecast_writes(state, command, now_ns, *overrides)
     failback_step = None
     if steps:
@@ -1076,7 +1080,7 @@ def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandP
     if not blocked or not group.exclusive:
         return plan
     warning = ("cleanup-confirms-stop", (("group", group.name), ("nodes", abbreviate_names(blocked))))
-    return replace(plan, warnings=(warning,), level=3, overrides=(("clear", group.name, STOP_CONFIRMED, 0),))
+    return replace(plan, warnings=(warning,), level=3, overrides=(CleanupOverride(group.name, confirms_stop=True),))
 
 
 def _build_peer_cleanup_step(group: str, node: str) -> PlanStep:
@@ -1098,7 +1102,7 @@ def revise_cleanup(plan: CommandPlan, has_failures: Mapping[str, bool]) -> Comma
     steps = tuple(_build_peer_cleanup_step(command.group, node) for node, failed in suspected.items() if failed)
     if not steps:
         return CommandPlan(command, refused=NOTHING_TO_CLEAN, refused_args=(("group", command.group),), level=0)
-    return CommandPlan(command, steps, level=1, overrides=(("clear", command.group, "cleared", 0),))
+    return CommandPlan(command, steps, level=1, overrides=(CleanupOverride(command.group),))
 
 
 def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -1126,11 +1130,11 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         _require_silence(state, command.node, now_ns)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("confirm-off-warning", (("node", command.node),))]
-    incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
-    overrides = []
+    incarnation = state.current_incarnation(state.peers[command.node], now_ns)
+    overrides: list[Override] = []
     if command.ignore_arp:
         warnings.append(("ignore-arp-warning", (("node", command.node),)))
-        overrides.append((IGNORE_ARP_OVERRIDE, command.node, incarnation, 0))
+        overrides.append(IgnoreArpOverride(command.node, incarnation))
     if state.uses_majority:  # the command does not wait for the vote that starts the groups
         steps += _forecast_unblocked_starts(state, command.node, now_ns)
         for name, blocker, node in _list_replica_obstacles(state, command.node, now_ns):
@@ -1138,7 +1142,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 warnings.append(("fence-replica-blocked", (("group", name), ("node", node))))
             elif blocker != Blocker.REPLICA_PEER_UNFENCED:
                 steps.append(PlanStep("blocked", name, node, code=blocker))
-        overrides.append((OFF_OVERRIDE, command.node, incarnation, 0))
+        overrides.append(OffOverride(command.node, incarnation, OffProof.OPERATOR))
         return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
     steps += _forecast_lone_starts(state, now_ns)
     warnings += _warn_of_missed_changes(state)
@@ -1316,8 +1320,8 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
     if unfenced and any(group.exclusive for group in waiting):
         warnings.append(("force-needs-fencing", (("nodes", ", ".join(unfenced)),)))
-    overrides = [(OFF_OVERRIDE, name, "", 0) for name in stale]
-    overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))
+    overrides: list[Override] = [Tombstone.of(OffOverride, name) for name in stale]
+    overrides.append(ForcedQuorumOverride(node, state.membership.incarnation))
     expected = tuple((step.subject, node) for step in steps if step.kind == "start")
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
 
@@ -1392,12 +1396,11 @@ def record_changes(
     if plan.command.verb is CommandVerb.MAINTENANCE_OFF:  # it does not wait for the failbacks to a node
         locations = _forecast_plan(state, plan, now_ns)
     after = undo.read_settings(_assume_executed(state, plan, now_ns), locations)
-    frozen = {subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE}
     before = {
         (kind, subject): replace(setting, held=True) if kind is SettingKind.LOCATION and subject in held else setting
         for (kind, subject), setting in read_settings(state, now_ns).items()
     }
-    return list_changes(before, after, also=frozen)
+    return list_changes(before, after, also=plan.list_subjects(MaintenanceOverride))
 
 
 def require_unchanged(state: EngineState, changes: Sequence[StateChange], now_ns: int) -> None:
@@ -1435,22 +1438,25 @@ def _plan_undo(state: EngineState, command: Command, now_ns: int) -> CommandPlan
     overrides = tuple(undo.list_overrides(changes, now_s))
     plan = replace(plan, overrides=(*plan.overrides, *overrides))
     plan = replace(plan, returns=_select_returns(state, plan, now_ns))
-    groups = [subject for kind, subject, _, _ in overrides if kind != "mode"]
+    groups = [override.subject for override in overrides if override.kind is not StandbyOverride]
     for name in (*groups, *(change.subject for change in plan.returns)):
         if state.maintenance_of(name) is not None:
             raise CommandRefusedError("group-in-maintenance", group=name)
     steps = [*plan.steps, *_build_undo_moves(state, plan, now_ns)]
     warnings = [*plan.warnings, *warn_of_unhealthy_targets(state, steps)]
     level = 2
-    for kind, subject, value, expires_s in overrides:
-        if kind == "mode":
-            code = "mode-standby" if value else "mode-online"
+    for override in overrides:
+        subject = override.subject
+        if override.kind is StandbyOverride:
+            code = "mode-online" if isinstance(override, Tombstone) else "mode-standby"
             steps.append(PlanStep("mode", subject, subject, code=code, args=(("node", subject),)))
-        elif kind == pins.PIN_OVERRIDE and (value or state.pinned_node(subject)):
-            steps.append(_build_pin_step(subject, value, state.pinned_node(subject), expires_s and expires_s - now_s))
-        elif kind == HOME_OVERRIDE:
-            steps.append(_build_home_step(subject, value))
-        elif kind == "run" and value:
+        elif isinstance(override, PinOverride):
+            steps.append(_build_pin_step(subject, override.node, "", override.expires_s and override.expires_s - now_s))
+        elif override.kind is PinOverride and state.pinned_node(subject):
+            steps.append(_build_pin_step(subject, "", state.pinned_node(subject), 0))
+        elif override.kind is HomeOverride:
+            steps.append(_build_home_step(subject, override.node if isinstance(override, HomeOverride) else ""))
+        elif isinstance(override, StopOverride):
             stop = _plan_group_stop(state, Command(CommandVerb.STOP, group=subject), now_ns)
             steps += stop.steps
             warnings += stop.warnings
@@ -1468,7 +1474,7 @@ def _plan_maintenance_undo(state: EngineState, command: Command, now_ns: int) ->
     if plan.refused:
         raise CommandRefusedError(plan.refused, **dict(plan.refused_args))
     recorded = {change.subject for change in command.restore}
-    nodes = {subject for kind, subject, value, _ in plan.overrides if kind == NODE_MAINTENANCE_OVERRIDE and value}
+    nodes = {override.subject for override in plan.overrides if isinstance(override, NodeMaintenanceOverride)}
     for name in state.groups:  # a group that has arrived since would stay managed on a node in maintenance
         if name not in recorded and state.maintenance_of(name) is None and state.running_node(name, now_ns) in nodes:
             raise CommandRefusedError("undo-changed", subject=name)
@@ -1533,7 +1539,7 @@ def _build_undo_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> lis
             raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=step.code)
         if source != node:
             steps.append(step if source else PlanStep("start", group.name, node))
-    for node in (subject for kind, subject, value, _ in plan.overrides if kind == "mode" and value):
+    for node in (override.subject for override in plan.overrides if isinstance(override, StandbyOverride)):
         others = [other for other in state.config.resource_nodes if other != node]
         if all(map(future.is_standby, others)):
             raise CommandRefusedError("other-standby", node=node, other=", ".join(others))

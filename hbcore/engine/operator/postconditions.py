@@ -18,14 +18,21 @@ from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins, undo
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
-from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
 from hbcore.engine.policy import eligibility, health, home, maintenance
 from hbcore.engine.policy.target_placement import find_target
 from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, STOPPED_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.override import (
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    PinOverride,
+    RestartOverride,
+    RestartStage,
+    StandbyOverride,
+    StopOverride,
+)
 from hbcore.model.undo import SettingKind
 
 # A removed group is forgotten once it has stopped, which is a success for these commands.
@@ -77,9 +84,11 @@ Check = Callable[[EngineState, PendingCommand, int], Iterator[Unmet]]
 
 def track_command(state: EngineState, plan: CommandPlan, persist_seq: int, now_ns: int) -> PendingCommand:
     """Return the record for a command whose overrides are in force on this node."""
-    pinned = [subject for kind, subject, _, _ in plan.overrides if kind == "pin"]
+    pinned = plan.list_subjects(PinOverride)
     pinned += [change.subject for change in plan.returns]
-    versions = {name: pin.version for name in pinned if (pin := state.overrides.get("pin", name)) is not None}
+    versions = {
+        name: pin.version for name in pinned if (pin := state.overrides.get_entry(PinOverride, name)) is not None
+    }
     return PendingCommand(now_ns, plan, persist_seq, versions)
 
 
@@ -100,7 +109,7 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
 def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     plan = pending.plan
     names = {name for name, _ in plan.expected}
-    names.update(subject for kind, subject, _, _ in plan.overrides if kind == FROZEN_OVERRIDE)
+    names.update(plan.list_subjects(MaintenanceOverride))
     if plan.command.verb is CommandVerb.UNDO:
         names.update(change.subject for change in plan.command.restore if change.kind not in undo.NODE_KINDS)
     if plan.command.group:
@@ -134,15 +143,17 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
     if not plan.overrides and not plan.returns:
         return
     returning = {change.subject for change in plan.returns}
-    for kind, subject, value, _ in plan.overrides:
+    for planned in plan.overrides:
+        kind, subject = planned.kind, planned.subject
         # The engine itself replaces the other kinds once they have served their purpose.
-        current = state.overrides.get(kind, subject)
-        if kind not in ("mode", "run", "pin", NODE_MAINTENANCE_OVERRIDE) or current is None:
+        current = state.overrides.get_entry(kind, subject)
+        if kind not in (StandbyOverride, StopOverride, PinOverride, NodeMaintenanceOverride) or current is None:
             continue
         # The target cancels a move when the group fails there, which `_check_planned_locations` reports.
-        if kind == "pin" and (current.by == value or subject in returning):
+        is_canceled_by_target = isinstance(planned, PinOverride) and current.by_node == planned.node
+        if is_canceled_by_target or (kind is PinOverride and subject in returning):
             continue
-        if current.value != value or (kind == "pin" and _is_move_canceled(state, pending, subject)):
+        if current.content != planned.content or (kind is PinOverride and _is_move_canceled(state, pending, subject)):
             yield _unmet("command-superseded", final=True, subject=subject)
     for name in sorted(state.live_peers(now_ns)):
         if not _has_overrides(state, state.peers[name]):
@@ -154,10 +165,10 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
 
 def _is_move_canceled(state: EngineState, pending: PendingCommand, group: str) -> bool:
     """True if a node has replaced the command's pin, possibly with an earlier one that names the same target."""
-    pin = state.overrides.get("pin", group)
+    pin = state.overrides.get_entry(PinOverride, group)
     if pin is None or group not in pending.pin_versions:
         return False
-    return pin.version > pending.pin_versions[group] and pin.by in state.config.nodes
+    return pin.version > pending.pin_versions[group] and pin.by_node in state.config.nodes
 
 
 def _has_overrides(state: EngineState, peer: PeerView) -> bool:
@@ -312,19 +323,19 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
 
 def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the group's owner has answered that it carried out this very request."""
-    ((_, name, request, _),) = pending.plan.overrides
+    (request,) = (override for override in pending.plan.overrides if isinstance(override, RestartOverride))
+    name = request.subject
     node = dict(pending.plan.expected)[name]
-    stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, name))
-    if token and token != parse_value(request)[1]:
+    current = state.overrides.get(RestartOverride, name)
+    if current is not None and current.request_id != request.request_id:
         yield _unmet("command-superseded", final=True, subject=name)
-    elif stage != RestartStage.DONE:
-        failed = stage in (RestartStage.FAILED, "")  # an expired request is removed
+    elif current is None or current.stage is not RestartStage.DONE:
+        failed = current is None or current.stage is RestartStage.FAILED  # an expired request is removed
         yield _unmet("restart-not-completed" if failed else "not-restarted-yet", final=failed, group=name, node=node)
 
 
 def _maintained_groups(state: EngineState, pending: PendingCommand) -> list[Group]:
-    names = (subject for kind, subject, _, _ in pending.plan.overrides if kind == FROZEN_OVERRIDE)
-    return [state.groups[name] for name in names if name in state.groups]
+    return [state.groups[name] for name in pending.plan.list_subjects(MaintenanceOverride) if name in state.groups]
 
 
 def _check_frozen(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
@@ -358,8 +369,8 @@ def _check_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> I
 
 def _check_unknown_groups_thawed(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Check that the maintenance has also ended for the groups that this node lacks."""
-    for kind, name, _, _ in pending.plan.overrides:
-        if kind == FROZEN_OVERRIDE and name not in state.groups and state.maintenance_of(name) is not None:
+    for name in pending.plan.list_subjects(MaintenanceOverride):
+        if name not in state.groups and state.maintenance_of(name) is not None:
             code, nodes = maintenance.find_unknown_group_obstacle(state, name, now_ns)
             if code:
                 yield _unmet(code, group=name, nodes=", ".join(nodes))

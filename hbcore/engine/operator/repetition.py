@@ -14,13 +14,22 @@ from msgspec import Struct
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.operator import planner, undo
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet, track_command, update_pending_commands
 from hbcore.engine.policy import eligibility, forced_quorum, replication
 from hbcore.engine.policy.target_placement import locate_group
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.override import (
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    Override,
+    OverrideKind,
+    PinOverride,
+    StandbyOverride,
+    StopOverride,
+    Tombstone,
+)
 
 MOVING_STATES = (GroupRunState.STARTING, GroupRunState.STOPPING)
 
@@ -62,8 +71,8 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
     command = plan.command
     node = command.node or state.node_name
 
-    def in_force(*keys: tuple[str, str], expected: tuple[tuple[str, str], ...] = ()) -> CommandPlan:
-        overrides = tuple((kind, subject, state.overrides.value(kind, subject), 0) for kind, subject in keys)
+    def in_force(*keys: tuple[OverrideKind, str], expected: tuple[tuple[str, str], ...] = ()) -> CommandPlan:
+        overrides = tuple(_get_current(state, kind, subject) for kind, subject in keys)
         return CommandPlan(command, overrides=overrides, expected=expected)
 
     match plan.refused:
@@ -72,7 +81,7 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
             held = {group.name for group in _list_managed(state) if locate_group(state, group, now_ns) == node}
             if is_evacuation and held and not _is_live(state, node, now_ns):
                 return  # it may have been lost before it stopped them
-            yield in_force(("mode", node))
+            yield in_force((StandbyOverride, node))
             for group in _list_managed(state):
                 if _is_moving(state, group, now_ns) or (is_evacuation and group.name in held):
                     yield CommandPlan(Command(CommandVerb.START, group=group.name))
@@ -84,30 +93,34 @@ def _list_conditions(state: EngineState, plan: CommandPlan, now_ns: int) -> Iter
             if any(state.is_move_pending(group) and state.pinned_node(group.name) != node for group in groups):
                 return  # it is about to leave
             expected = tuple((group.name, node) for group in groups if _is_managed(state, group))
-            yield in_force(*(("pin", group.name) for group in groups), expected=expected)
+            yield in_force(*((PinOverride, group.name) for group in groups), expected=expected)
         case "already-running" | "already-stopped":
-            yield in_force(("run", command.group))
+            yield in_force((StopOverride, command.group))
         case "not-stopped":
             group = state.groups[command.group]
             if not all(
                 eligibility.find_blocker(state, candidate, group, now_ns) for candidate in group.definition.prefer
             ):
-                yield in_force(("run", command.group))
+                yield in_force((StopOverride, command.group))
         case "not-pinned" | "nothing-to-clean":
-            yield in_force(("pin", command.group))
+            yield in_force((PinOverride, command.group))
             group = state.groups[command.group]
             if _is_managed(state, group) and _is_moving(state, group, now_ns):
                 yield CommandPlan(Command(CommandVerb.START, group=group.name))
         case "already-in-maintenance" | "not-in-maintenance":
-            keys = [(FROZEN_OVERRIDE, name) for name in state.groups if _is_in_scope(state, command, name)]
-            yield in_force((NODE_MAINTENANCE_OVERRIDE, node), *keys)
+            keys = [(MaintenanceOverride, name) for name in state.groups if _is_in_scope(state, command, name)]
+            yield in_force((NodeMaintenanceOverride, node), *keys)
         case "undo-already":
             yield CommandPlan(command, returns=undo.list_returns(command.restore))
         case "force-already" if state.quorum_forced:
             yield in_force()
         case "" if command.verb is CommandVerb.FENCE and not command.device and _is_redundant(state, node, now_ns):
-            if all(state.overrides.value(kind, subject) == value for kind, subject, value, _ in plan.overrides):
+            if all(_get_current(state, item.kind, item.subject).content == item.content for item in plan.overrides):
                 yield plan
+
+
+def _get_current(state: EngineState, kind: OverrideKind, subject: str) -> Override:
+    return state.overrides.get_entry(kind, subject) or Tombstone.of(kind, subject)
 
 
 def _is_redundant(state: EngineState, node: str, now_ns: int) -> bool:

@@ -9,18 +9,28 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from hbcore.engine.operator import pins
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, HOME_OVERRIDE, NODE_MAINTENANCE_OVERRIDE
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.override import (
+    HomeOverride,
+    MaintenanceOverride,
+    NodeMaintenanceOverride,
+    Override,
+    OverrideKind,
+    PinOverride,
+    StandbyOverride,
+    StopOverride,
+    Tombstone,
+)
 from hbcore.model.undo import Setting, SettingKey, SettingKind, StateChange
 
-OVERRIDE_KINDS = {
-    SettingKind.PIN: pins.PIN_OVERRIDE,
-    SettingKind.HOME: HOME_OVERRIDE,
-    SettingKind.STOPPED: "run",
-    SettingKind.GROUP_MAINTENANCE: FROZEN_OVERRIDE,
-    SettingKind.STANDBY: "mode",
-    SettingKind.NODE_MAINTENANCE: NODE_MAINTENANCE_OVERRIDE,
+OVERRIDE_KINDS: dict[SettingKind, OverrideKind] = {
+    SettingKind.PIN: PinOverride,
+    SettingKind.HOME: HomeOverride,
+    SettingKind.STOPPED: StopOverride,
+    SettingKind.GROUP_MAINTENANCE: MaintenanceOverride,
+    SettingKind.STANDBY: StandbyOverride,
+    SettingKind.NODE_MAINTENANCE: NodeMaintenanceOverride,
 }
 NODE_KINDS = (SettingKind.STANDBY, SettingKind.NODE_MAINTENANCE)
 MAINTENANCE_KINDS = (SettingKind.GROUP_MAINTENANCE, SettingKind.NODE_MAINTENANCE)
@@ -38,8 +48,8 @@ def is_undoable(plan: CommandPlan) -> bool:
     started = {step.subject for step in plan.steps if step.kind == "start"}
     if plan.command.verb is CommandVerb.START and started - {plan.command.group}:
         return False  # the groups that were waiting for this one would go on running without it
-    kinds = {kind for kind, _, _, _ in plan.overrides}
-    if any(kind == HOME_OVERRIDE and subject in started for kind, subject, _, _ in plan.overrides):
+    kinds = {override.kind for override in plan.overrides}
+    if any(override.kind is HomeOverride and override.subject in started for override in plan.overrides):
         return False  # after a failover, the former home lacks the new writes
     return bool(kinds) and kinds.issubset(OVERRIDE_KINDS.values()) and plan.command.verb is not CommandVerb.UNDO
 
@@ -53,11 +63,10 @@ def read_settings(state: EngineState, locations: Mapping[str, str]) -> dict[Sett
             override = state.overrides.get(override_kind, subject)
             if kind is SettingKind.PIN:
                 override = pins.get_lasting_pin(state.overrides, subject)
-            if kind is SettingKind.GROUP_MAINTENANCE and (current := state.maintenance_of(subject)) and current.ending:
+            if override is None or (isinstance(override, MaintenanceOverride) and override.ending):
                 continue
-            if override is not None and override.value:
-                value = FIXED_VALUES.get(kind, override.value)
-                settings[kind, subject] = Setting(value, override.expires_s, override.reason)
+            value = override.node if isinstance(override, (PinOverride, HomeOverride)) else FIXED_VALUES[kind]
+            settings[kind, subject] = Setting(value, override.expires_s, override.reason)
     for name in groups:
         if not state.is_wanted(name):
             settings[SettingKind.LOCATION, name] = Setting()
@@ -75,12 +84,21 @@ def is_valid(state: EngineState, change: StateChange) -> bool:
     return change.kind is SettingKind.LOCATION and change.before.value in state.config.nodes
 
 
-def list_overrides(changes: Sequence[StateChange], now_s: int) -> Iterator[tuple[str, str, str, int]]:
+def list_overrides(changes: Sequence[StateChange], now_s: int) -> Iterator[Override]:
     """Yield the `CommandPlan.overrides` that restore the pins, homes, stops and standby modes among `changes`."""
     for change in changes:
         if change.kind in OVERRIDE_KINDS and change.kind not in MAINTENANCE_KINDS and change.before != change.after:
-            setting = change.before.at(now_s)
-            yield OVERRIDE_KINDS[change.kind], change.subject, setting.value, setting.expires_s
+            yield _build_override(change.kind, change.subject, change.before.at(now_s))
+
+
+def _build_override(kind: SettingKind, subject: str, setting: Setting) -> Override:
+    if not setting.value:
+        return Tombstone.of(OVERRIDE_KINDS[kind], subject)
+    if kind is SettingKind.PIN:
+        return PinOverride(subject, setting.value, expires_s=setting.expires_s)
+    if kind is SettingKind.HOME:
+        return HomeOverride(subject, setting.value, expires_s=setting.expires_s)
+    return StopOverride(subject) if kind is SettingKind.STOPPED else StandbyOverride(subject)
 
 
 def list_returns(changes: Sequence[StateChange]) -> tuple[StateChange, ...]:
@@ -89,7 +107,7 @@ def list_returns(changes: Sequence[StateChange]) -> tuple[StateChange, ...]:
     return tuple(change for change in changes if change.kind is SettingKind.LOCATION and change.subject not in frozen)
 
 
-def find_reason(command: Command, kind: str, subject: str) -> str:
+def find_reason(command: Command, kind: OverrideKind, subject: str) -> str:
     """Return the comment that an override had before the command that is being undone, or ""."""
     changes = (change for change in command.restore if change.subject == subject)
-    return next((change.before.reason for change in changes if OVERRIDE_KINDS.get(change.kind) == kind), "")
+    return next((change.before.reason for change in changes if OVERRIDE_KINDS.get(change.kind) is kind), "")

@@ -13,8 +13,9 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.state import IGNORE_ARP_OVERRIDE, REACHABLE_STATES, EngineState
+from hbcore.engine.state import REACHABLE_STATES, EngineState
 from hbcore.model.events import ProbeFinished
+from hbcore.model.override import IgnoreArpOverride
 
 
 def filter_replies(state: EngineState, group: Group, event: ProbeFinished, now_ns: int) -> ProbeFinished:
@@ -29,8 +30,8 @@ def _is_impersonated(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     if peer.state(now_ns) in REACHABLE_STATES:
         return False
     if state.config.trusts_arp:
-        incarnation = state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name)
-        is_ignored = incarnation.isdecimal() and int(incarnation) >= peer.incarnation
+        override = state.overrides.get(IgnoreArpOverride, peer.name)
+        is_ignored = override is not None and override.incarnation >= peer.incarnation
         return is_ignored and off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
     # A peer that has left is not fenced. If it has restarted unnoticed, it starts nothing without fencing or votes.
     return off.runs_nothing(state, peer, now_ns)

@@ -27,23 +27,17 @@ from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCK
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.membership import off, quorum
-from hbcore.engine.membership.off import OFF_OVERRIDE, Purpose
+from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import eligibility, influence, replication
 from hbcore.engine.policy.two_node_inputs import decision_inputs
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
-from hbcore.engine.state import (
-    ACTIVE_STATES,
-    FENCING_OVERRIDE,
-    IGNORE_ARP_OVERRIDE,
-    NO_SBD_OVERRIDE,
-    EngineState,
-    definition_differs,
-)
+from hbcore.engine.state import ACTIVE_STATES, EngineState, definition_differs
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
 from hbcore.model.heartbeat import Connectivity, OwnershipState
+from hbcore.model.override import FencingOverride, IgnoreArpOverride, NoSbdOverride, OffOverride, OffProof, Tombstone
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
@@ -73,7 +67,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
     announced = [name for name, peer in state.peers.items() if peer.fence_attempt.announced and name not in fenceable]
     for name in (*fenceable, *announced):
         if state.is_being_fenced(name) and _is_attempt_over(state, name, now_ns):
-            state.overrides.withdraw(FENCING_OVERRIDE, name, now_s=state.unix_s(now_ns), by=state.node_name)
+            state.withdraw_override(FencingOverride, name, now_ns)
         peer = state.peers.get(name)
         if peer is None:
             continue
@@ -109,12 +103,15 @@ def _list_devices(config: ClusterConfig, node: str) -> list[FenceDevice]:
     return [replace(device, location=SourceLocation("")) for device in config.fencing if device.node == node]
 
 
-def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
-    """True if the node that announced that it is fencing `target` has finished, or can no longer act.
+def _get_fencer(state: EngineState, target: str) -> str:
+    """Return the node that has announced that it is fencing `target`, or ""."""
+    announcement = state.overrides.get(FencingOverride, target)
+    return announcement.fencer if announcement is not None else ""
 
-    That node is named in the FENCING_OVERRIDE of `target`.
-    """
-    fencer_name = state.overrides.value(FENCING_OVERRIDE, target)
+
+def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
+    """True if the node that announced that it is fencing `target` has finished, or can no longer act."""
+    fencer_name = _get_fencer(state, target)
     if fencer_name != state.node_name or target not in state.peers:
         fencer = state.peers.get(fencer_name)
         return fencer is None or off.permits(state, fencer, Purpose.END_ITS_FENCING, now_ns)
@@ -145,12 +142,12 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
         # The expiry matters only if this node is lost before it has the result.
         devices = [device for device in state.config.fencing if device.node == peer.name]
         limit_ns = sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in devices)
-        now_s, by = state.unix_s(now_ns), state.node_name
-        state.overrides.put(FENCING_OVERRIDE, peer.name, by, now_s=now_s, by=by, expires_s=now_s + limit_ns // SECOND)
+        expires_s = state.unix_s(now_ns) + limit_ns // SECOND
+        state.put_override(FencingOverride(peer.name, state.node_name, expires_s=expires_s), now_ns)
     incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
     # A node that is back before it counts as lost would block the group again, and be fenced forever.
     min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
-    lacks_sbd = bool(state.overrides.value(NO_SBD_OVERRIDE, peer.name))
+    lacks_sbd = state.overrides.get(NoSbdOverride, peer.name) is not None
     return FenceNode(
         peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns, lacks_sbd=lacks_sbd
     )
@@ -181,16 +178,18 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
     A relayed departure is revoked too.
     """
     for peer in state.peers.values():
-        if state.overrides.value(IGNORE_ARP_OVERRIDE, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:
-            state.overrides.withdraw(IGNORE_ARP_OVERRIDE, peer.name, now_s=state.unix_s(now_ns), by=state.node_name)
-        override = state.overrides.get(OFF_OVERRIDE, peer.name) if state.uses_majority else None
-        if override is None or not override.value or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
+        if state.overrides.get(IgnoreArpOverride, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:
+            state.withdraw_override(IgnoreArpOverride, peer.name, now_ns)
+        override = state.overrides.get(OffOverride, peer.name) if state.uses_majority else None
+        if override is None or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
             continue
         if off.is_replicated(state, peer):
             state.log.append(
-                LogEvent("confirm-off-revoked", (("node", peer.name), ("by", override.by)), "error", "fence", peer.name)
+                LogEvent(
+                    "confirm-off-revoked", (("node", peer.name), ("by", override.author)), "error", "fence", peer.name
+                )
             )
-        state.overrides.put(OFF_OVERRIDE, peer.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+        state.put_override(Tombstone.of(OffOverride, peer.name), now_ns)
 
 
 def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
@@ -210,8 +209,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
         return
     silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
     if silent and state.uses_majority:
-        now_s = state.unix_s(now_ns)
-        state.overrides.put(OFF_OVERRIDE, peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name)
+        state.put_override(OffOverride(peer.name, attempt.incarnation, OffProof.DEVICE), now_ns)
     elif silent and peer.incarnation == attempt.incarnation:
         peer.confirm_off(now_ns, by_device=True)
         for group in state.groups.values():  # earlier replies came from a machine that is off now
@@ -225,7 +223,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
     attempt = peer.fence_attempt
     causes = _find_causes(state, peer, now_ns)
-    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name))
+    fencer = state.peers.get(_get_fencer(state, peer.name))
     if not causes or attempt.confirmed_off_ns or (fencer is not None and fencer.is_in_contact(now_ns)):
         attempt.due_since_ns = 0
         return None
@@ -471,9 +469,10 @@ def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> 
 
 def publish_sbd_state(state: EngineState, now_ns: int, *, lacks_sbd: bool) -> None:
     """Tell the other nodes whether sbd is missing here. As an override, that outlasts their restarts."""
-    value = "on" if lacks_sbd else ""
-    if state.overrides.value(NO_SBD_OVERRIDE, state.node_name) != value:
-        state.overrides.put(NO_SBD_OVERRIDE, state.node_name, value, now_s=state.unix_s(now_ns), by=state.node_name)
+    if not lacks_sbd:
+        state.put_override(Tombstone.of(NoSbdOverride, state.node_name), now_ns)
+    elif state.overrides.get(NoSbdOverride, state.node_name) is None:
+        state.put_override(NoSbdOverride(state.node_name), now_ns)
 
 
 def must_self_fence(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -535,7 +534,7 @@ def _list_successors(state: EngineState, group: Group, now_ns: int) -> list[str]
 def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
     """Return this node's fencing delay, which grows with the number of eligible nodes whose names sort first.
 
-    A node that begins fencing sets the override `FENCING_OVERRIDE`, and the others then wait for its result.
+    A node that begins fencing sets a `FencingOverride`, and the others then wait for its result.
     """
     # A node that waits for this very fencing reports that it is not ready.
     ignored = {Blocker.PEER_NOT_READY}

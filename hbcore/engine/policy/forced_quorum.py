@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off, quorum
-from hbcore.engine.membership.off import OFF_OVERRIDE
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.maintenance import find_instances
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 from hbcore.model.heartbeat import OwnershipState
+from hbcore.model.override import ForcedQuorumOverride, OffOverride, Tombstone
 
 CONFIRMATION_MAX_AGE_S = 300  # an older confirmation that a node is off must be repeated after forcing quorum
 VOTE_WAIT_NS = 10 * SECOND  # how long a returning node may take to probe and vote, in addition to a deadtime
@@ -111,14 +111,13 @@ def update(state: EngineState, now_ns: int) -> None:
     peers = quorum.two_way_peers(state, now_ns) if state.uses_majority else []
     if not state.membership.quorum_seen_ns or quorum.is_real_majority(state, peers):
         state.membership.quorum_seen_ns = now_ns
-    if not state.overrides.value(FORCED_QUORUM_OVERRIDE, state.node_name):
+    if state.overrides.get(ForcedQuorumOverride, state.node_name) is None:
         return
     if state.quorum_forced and not _is_superseded(state, peers, now_ns):
         return
-    now_s = state.unix_s(now_ns)
-    state.overrides.put(FORCED_QUORUM_OVERRIDE, state.node_name, "", now_s=now_s, by=state.node_name)
+    state.put_override(Tombstone.of(ForcedQuorumOverride, state.node_name), now_ns)
     if not state.uses_majority:  # two-node mode would never revoke this confirmation
-        state.overrides.put(OFF_OVERRIDE, state.peer.name, "", now_s=now_s, by=state.node_name)
+        state.put_override(Tombstone.of(OffOverride, state.peer.name), now_ns)
     state.log.append(LogEvent("forced-quorum-ended", kind="node", about=state.node_name))
 
 

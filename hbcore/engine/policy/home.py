@@ -14,11 +14,10 @@ from collections.abc import Iterable
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.operator.overrides import HOME_OVERRIDE
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState
-from hbcore.model.override import Override
+from hbcore.model.override import HomeOverride, Override
 
 # -- Where a group may run ---------------------------------------------------------------------------------------------
 
@@ -35,7 +34,7 @@ def assume_unbound(state: EngineState, groups: Iterable[str]) -> EngineState:
 
 def find_home(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the home of a group with manual failover, even if it is not stored yet; "" if it has none."""
-    if stored := state.overrides.value(HOME_OVERRIDE, group.name):
+    if stored := _get_stored_home(state, group):
         return stored
     if maintenance := state.maintenance_of(group.name):
         return maintenance.owner if _get_override(state, group) is None else ""
@@ -65,7 +64,7 @@ def permits(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
 
 def is_elsewhere(state: EngineState, group: Group, node: str) -> bool:
     """True if the group has a stored home, and that is not `node`."""
-    return is_bound(state, group) and state.overrides.value(HOME_OVERRIDE, group.name) not in ("", node)
+    return is_bound(state, group) and _get_stored_home(state, group) not in ("", node)
 
 
 def must_stop(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -87,8 +86,13 @@ def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> st
     return "" if group.lifecycle.is_managed or _is_confirmed(state, group) else Blocker.HOME_UNCONFIRMED
 
 
+def _get_stored_home(state: EngineState, group: Group) -> str:
+    home = state.overrides.get(HomeOverride, group.name)
+    return home.node if home is not None else ""
+
+
 def _get_override(state: EngineState, group: Group) -> Override | None:
-    return state.overrides.get(HOME_OVERRIDE, group.name)
+    return state.overrides.get_entry(HomeOverride, group.name)
 
 
 def _find_running_node(state: EngineState, group: Group, now_ns: int) -> str:
@@ -113,18 +117,18 @@ def _is_absent(state: EngineState, group: Group, home: str, now_ns: int) -> bool
 
 def update(state: EngineState, group: Group, now_ns: int) -> None:
     """Store a first home, remove a void one, and record whether the other node of a pair has the same."""
-    stored = state.overrides.value(HOME_OVERRIDE, group.name)
+    stored = _get_stored_home(state, group)
     runs_here = group.is_owner and group.lifecycle.is_managed
     if not group.definition.has_manual_failover:
         if runs_here:  # any other node may merely lack the version that has made the failover manual
-            _withdraw(state, group, now_ns)
+            state.withdraw_override(HomeOverride, group.name, now_ns)
         return
     if not state.has_compared_homes:
         _decline_inherited_homes(state, now_ns)
     is_agreed = _is_agreed(state, group, now_ns)
     state.has_compared_homes |= is_agreed
     if stored and stored not in state.config.nodes:
-        _withdraw(state, group, now_ns)
+        state.withdraw_override(HomeOverride, group.name, now_ns)
     elif not stored and (runs_here or (is_agreed and _is_first_home_due(state, group, now_ns))):
         _store_first_home(state, group, now_ns)
     if runs_here or (is_agreed and group.is_owner):  # a peer that owns the group can fail over without fencing
@@ -134,9 +138,9 @@ def update(state: EngineState, group: Group, now_ns: int) -> None:
 def _decline_inherited_homes(state: EngineState, now_ns: int) -> None:
     """Remove the homes that name this node and predate its stored state. It was rebuilt, and may lack the data."""
     for group in state.groups.values():
-        names_this_node = state.overrides.value(HOME_OVERRIDE, group.name) == state.node_name
+        names_this_node = _get_stored_home(state, group) == state.node_name
         if names_this_node and not group.lifecycle.is_managed and not _is_confirmed(state, group):
-            _withdraw(state, group, now_ns)
+            state.withdraw_override(HomeOverride, group.name, now_ns)
 
 
 def _is_first_home_due(state: EngineState, group: Group, now_ns: int) -> bool:
@@ -154,20 +158,14 @@ def _is_first_home_due(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _store_first_home(state: EngineState, group: Group, now_ns: int) -> None:
     """Make this node the home, with the lowest version, so that any command which it has missed outranks that."""
-    removed = _get_override(state, group)
-    version = removed.version + 1 if removed else 1
     node = state.node_name
-    state.overrides.merge([Override(HOME_OVERRIDE, group.name, node, version, state.unix_s(now_ns), by=node)])
-
-
-def _withdraw(state: EngineState, group: Group, now_ns: int) -> None:
-    state.overrides.withdraw(HOME_OVERRIDE, group.name, now_s=state.unix_s(now_ns), by=state.node_name)
+    state.overrides.amend(HomeOverride(group.name, node, at_s=state.unix_s(now_ns), by_node=node))
 
 
 def follow_moved_instance(state: EngineState, group: Group, now_ns: int) -> None:
     """Make this node the home if an administrator has moved the whole group here during its maintenance."""
     if not permits(state, group, state.node_name, now_ns):
-        state.overrides.put(HOME_OVERRIDE, group.name, state.node_name, now_s=state.unix_s(now_ns), by=state.node_name)
+        state.put_override(HomeOverride(group.name, state.node_name), now_ns)
 
 
 def note_state_write(state: EngineState) -> None:
@@ -194,7 +192,7 @@ def is_settled(state: EngineState, group: Group, now_ns: int) -> bool:
     """
     if not is_bound(state, group) or group.lifecycle.is_managed:
         return True
-    if not state.overrides.value(HOME_OVERRIDE, group.name) or is_unsaved(state, group):
+    if not _get_stored_home(state, group) or is_unsaved(state, group):
         return False
     if not state.uses_majority:
         is_current = _is_confirmed(state, group) or _is_agreed(state, group, now_ns)

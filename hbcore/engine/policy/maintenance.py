@@ -12,18 +12,20 @@ A node without a lease is therefore always surrounded by nodes that have promise
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import pins
-from hbcore.engine.operator.overrides import FROZEN_OVERRIDE, MaintenanceOverride, encode_maintenance
 from hbcore.engine.policy import dependents, home
 from hbcore.engine.policy.interface import OwnershipPolicy
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.heartbeat import GroupRunState, compute_group_id
+from hbcore.model.override import MaintenanceOverride, PinOverride
 
 ADOPTED = "maintenance"  # `Ownership.acquired_by` of an instance that was adopted at the end of maintenance
 SETTLED_PHASES = (GroupPhase.FOUND, GroupPhase.RUNNING)
@@ -113,8 +115,7 @@ def _can_freeze(state: EngineState, group: Group, override: MaintenanceOverride,
 def _freeze(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> MaintenanceOverride:
     """Give up control of the group, and return its override, corrected if a move has completed since the command."""
     if group.is_owner and group.phase is GroupPhase.RUNNING and override.owner != state.node_name:
-        value = encode_maintenance(state.node_name, ending=False)
-        state.overrides.amend(FROZEN_OVERRIDE, group.name, value)
+        state.overrides.amend(replace(override, owner=state.node_name, ending=False))
     group.ownership.lose(group.ownership.epoch)
     group.ownership.record_release_taken()
     group.ownership.set_contested(False)
@@ -251,9 +252,9 @@ def _is_adoption_complete(state: EngineState, group: Group, override: Maintenanc
 def _end(state: EngineState, group: Group, override: MaintenanceOverride, now_ns: int) -> None:
     """Remove the override. An instance that the administrator has moved is pinned, so that it does not fail back."""
     node = state.node_name
-    state.overrides.amend(FROZEN_OVERRIDE, group.name, "", by=node)
+    state.withdraw_override(MaintenanceOverride, group.name, now_ns)
     if group.is_owner and node not in (override.owner, state.rank_nodes(group)[0]):
-        pins.set_pin(state.overrides, group.name, node, now_s=state.unix_s(now_ns), by=node)
+        pins.set_pin(state.overrides, PinOverride(group.name, node, by_node=node), state.unix_s(now_ns))
     group.log.add("maintenance-ended")
 
 

@@ -17,7 +17,7 @@ from hbcore.model.config import ConfigVersion, GroupDef
 from hbcore.model.config_sync import SyncAction, SyncStep
 from hbcore.model.group_change import list_concerned_groups
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.model.omission import OMITTED_OVERRIDE, is_parent
+from hbcore.model.override import OmissionOverride
 
 
 def list_concerned(state: EngineState, groups: Sequence[GroupDef]) -> list[str]:
@@ -88,7 +88,8 @@ def was_just_omitted(state: EngineState, group: Group, now_ns: int) -> bool:
     """True for one grace period after the second version has redefined the group, unless it has failed since."""
     if group.in_outage or now_ns - group.configured_ns >= state.lease.grace_ns:
         return False
-    return is_parent(state.overrides.value(OMITTED_OVERRIDE, group.name), state.config.version)
+    omission = state.overrides.get(OmissionOverride, group.name)
+    return omission is not None and omission.config_number == state.config.version.number - 1
 
 
 def keep_location(state: EngineState, group: Group, node: str, now_ns: int) -> None:

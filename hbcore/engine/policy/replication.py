@@ -3,8 +3,8 @@
 A DRBD group has exactly two nodes that may run it; "the peer" is the other one. Which copy is current is recorded
 only in DRBD's own metadata.
 
-The fence-peer handler's request travels in heartbeats, as the override OUTDATE_OVERRIDE. The requesting node sets it to
-"ask:TOKEN", and the peer to "done:TOKEN" once it has read back that its disk is outdated.
+The fence-peer handler's request travels in heartbeats, as an `OutdateOverride`. The peer answers in the same override
+once it has read back that its disk is outdated.
 """
 
 from __future__ import annotations
@@ -25,10 +25,9 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef, StaleData
 from hbcore.model.effects import OutdateReplica
 from hbcore.model.events import ExclusionRequested, OutdateFinished, ReplicaChanged
 from hbcore.model.heartbeat import GroupReport, GroupRunState, OwnershipState
+from hbcore.model.override import OutdateOverride, Tombstone
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 
-OUTDATE_OVERRIDE = "outdate"  # its subject is a DRBD resource
-ASK, DONE = "ask:", "done:"
 REQUEST_TTL_NS = 15 * SECOND  # a handler that has not asked for this long has exited
 OUTDATE_RETRY_NS = SECOND
 CONFIRMATION_TTL_NS = 600 * SECOND  # long enough for fencing and a takeover
@@ -110,7 +109,7 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
     """Collect the inputs of the rules for one of the group's replicas."""
     peer = find_peer(state, group)
     report, in_contact = peer.group_report(group.wire_id), peer.is_in_contact(now_ns)
-    answer, request = state.overrides.get(OUTDATE_OVERRIDE, replica.name), replica.request
+    answer, request = state.overrides.get(OutdateOverride, replica.name), replica.request
     can_fence = state.config.has_power_fencing(peer.name)
     # A fenced machine may answer again because it has rebooted. Without a device, an answer disproves the operator.
     host_answers = group.address_probe.peer_host_answered and not (can_fence and _is_proved_by_device(state, peer))
@@ -128,7 +127,8 @@ def collect_inputs(state: EngineState, group: Group, replica: Replica, now_ns: i
         peer_runs_group=in_contact and can_peer_write and _is_report_current(state, replica, peer),
         peer_outdated=request is not None
         and answer is not None
-        and (answer.value, answer.by) == (DONE + request.token, peer.name),
+        and answer.done
+        and (answer.token, answer.sender) == (request.token, peer.name),
         peer_off=_has_fresh_proof(state, replica, peer, now_ns) and not host_answers,
         peer_silent=(peer.left or state.has_grace_expired(peer, group, now_ns)) and not host_answers,
         can_fence=can_fence,
@@ -313,8 +313,8 @@ def apply_event(state: EngineState, event: ReplicaChanged | ExclusionRequested |
         if not rules.is_excluded(event.state):
             return
         replica.next_outdate_ns = 0
-        if event.token and state.overrides.value(OUTDATE_OVERRIDE, replica.name) == ASK + event.token:
-            _put_override(state, replica, DONE + event.token, now_ns)
+        if (request := _get_open_request(state, replica)) and request.token == event.token:
+            state.put_override(OutdateOverride(replica.name, event.token, state.node_name, done=True), now_ns)
 
 
 def _log_state_change(group: Group, replica: Replica, new: ReplicaState, node: str, peer: str) -> None:
@@ -387,21 +387,22 @@ def _advance_request(state: EngineState, group: Group, replica: Replica, inputs:
 def _update_override(state: EngineState, replica: Replica, own_token: str, inputs: ReplicaInputs, now_ns: int) -> str:
     """Publish or withdraw this node's request. Return the token of the peer's request instead, if there is one.
 
-    A request is void once its author is out of contact: outdating the survivor of a failure would only cause an outage.
+    A request is void once its sender is out of contact: outdating the survivor of a failure would only cause an outage.
     """
-    override = state.overrides.get(OUTDATE_OVERRIDE, replica.name)
-    value = override.value if override is not None else ""
-    if override is not None and value.startswith(ASK) and override.by != state.node_name and inputs.peer_in_contact:
-        return value.removeprefix(ASK)
-    if own_token and value != ASK + own_token:
-        _put_override(state, replica, ASK + own_token, now_ns)
-    elif not own_token and value.startswith(ASK):
-        _put_override(state, replica, "", now_ns)
+    request = _get_open_request(state, replica)
+    if request is not None and request.sender != state.node_name and inputs.peer_in_contact:
+        return request.token
+    if not own_token and request is not None:
+        state.put_override(Tombstone.of(OutdateOverride, replica.name), now_ns)
+    elif own_token and (request is None or request.token != own_token):
+        state.put_override(OutdateOverride(replica.name, own_token, state.node_name), now_ns)
     return ""
 
 
-def _put_override(state: EngineState, replica: Replica, value: str, now_ns: int) -> None:
-    state.overrides.put(OUTDATE_OVERRIDE, replica.name, value, now_s=state.unix_s(now_ns), by=state.node_name)
+def _get_open_request(state: EngineState, replica: Replica) -> OutdateOverride | None:
+    """Return either node's request to outdate the other's replica, unless it has been answered."""
+    override = state.overrides.get(OutdateOverride, replica.name)
+    return override if override is not None and not override.done else None
 
 
 def confirm_promotion(group: Group, now_ns: int) -> None:

@@ -26,6 +26,7 @@ from hbcore.engine.policy.constraints import NodeOptions, PlacementCache, assign
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode, OwnershipState
+from hbcore.model.override import StopOverride, Tombstone
 
 START_NOTICE_S = 2  # allowed for a peer to report that it is ready for a group that an operator has started
 # These keep a group from starting on a node, but do not make it leave that node.
@@ -158,8 +159,8 @@ def is_start_unacknowledged(state: EngineState, group: Group, node: str, now_ns:
 
 def is_just_started(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if an operator has lifted the group's stop within the last START_NOTICE_S."""
-    override = state.overrides.get("run", group.name)
-    return override is not None and not override.value and abs(state.unix_s(now_ns) - override.at_s) <= START_NOTICE_S
+    override = state.overrides.get_entry(StopOverride, group.name)
+    return isinstance(override, Tombstone) and abs(state.unix_s(now_ns) - override.at_s) <= START_NOTICE_S
 
 
 def find_candidate_blocker(

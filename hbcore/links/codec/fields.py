@@ -11,7 +11,6 @@ import re
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
-from enum import StrEnum
 from socket import AF_INET, AF_INET6, inet_ntop, inet_pton
 from typing import Annotated
 
@@ -37,7 +36,7 @@ from hbcore.model.heartbeat import (
     Proposal,
     is_valid_name,
 )
-from hbcore.model.override import Override
+from hbcore.model.override import KINDS, Override, OverrideBase, Tombstone
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
 MAX_RELEASE_CHARS = 24
@@ -92,43 +91,26 @@ _IPV6_MARKERS = b"\x03\x07\x0b\x0f"
 _IPV6_CHUNK_BYTES = 5  # address bytes per record
 
 
-class _WireOverrideKind(StrEnum):
-    MODE = "mode"
-    RUN = "run"
-    PIN = "pin"
-    MOVED = "moved"
-    RESTART = "restart"
-    CLEAR = "clear"
-    FORCED = "forced"
-    IGNORE_ARP = "no-arp"
-    OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
-    HOME = "home"
-    FENCING = "fencing"
-    FROZEN = "frozen"
-    NODE_MAINTENANCE = "maint"
-    OUTDATE = "outdate"
-    NO_SBD = "no-sbd"
-    IDENTITY = "identity"
-    OMITTED = "omitted"
-
-
-_ALLOWED_VALUES = {  # the other kinds take any valid name, or ""
-    _WireOverrideKind.MODE: ("", "online", "standby"),
-    _WireOverrideKind.RUN: ("", "started", "stopped"),
-    _WireOverrideKind.CLEAR: ("", "cleared", "confirmed"),
+_KindTag = Annotated[str, Meta(pattern=rf"\A({'|'.join(KINDS)})\Z")]
+# The fields of each kind that not all overrides have.
+_OWN_FIELDS = {
+    tag: tuple(name for name in kind.__struct_fields__ if name not in OverrideBase.__struct_fields__)
+    for tag, kind in KINDS.items()
 }
+_OwnValues = Annotated[tuple[_Name | Uint63 | bool, ...], Meta(max_length=max(map(len, _OWN_FIELDS.values())))]
 
 
 class WireOverride(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
     """An `Override` as sent in heartbeats, with the limits that msgspec enforces while decoding."""
 
-    kind: _WireOverrideKind
+    tag: _KindTag
     subject: _Subject
-    value: _Name
+    values: _OwnValues | None  # those of `_OWN_FIELDS`; None for a tombstone
     version: Uint63
     at_s: _UnixSeconds
     expires_s: _UnixSeconds
     by: _Author
+    by_node: _Name
     reason: _Reason
 
 
@@ -215,17 +197,19 @@ def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator
 
 def encode_override(override: Override) -> WireOverride:
     """Convert an override to its wire form, clamping its times and sanitizing its free text."""
-    assert is_valid_name(override.subject) and (not override.value or is_valid_name(override.value)), "invalid name"
-    kind = _WireOverrideKind(override.kind)
-    assert kind not in _ALLOWED_VALUES or override.value in _ALLOWED_VALUES[kind], "invalid override value"
+    tag = override.kind.get_tag()
+    values = None if isinstance(override, Tombstone) else tuple(getattr(override, name) for name in _OWN_FIELDS[tag])
+    names = (value for value in (override.by_node, *(values or ())) if isinstance(value, str) and value)
+    assert is_valid_name(override.subject) and all(map(is_valid_name, names)), "invalid name"
     return WireOverride(
-        kind=kind,
+        tag=tag,
         subject=override.subject,
-        value=override.value,
+        values=values,
         version=override.version,
         at_s=clamp(override.at_s, _MAX_UNIX_S),
         expires_s=clamp(override.expires_s, _MAX_UNIX_S),
         by=sanitize_text(override.by, MAX_NAME),
+        by_node=override.by_node,
         reason=sanitize_text(override.reason, MAX_REASON),
     )
 
@@ -269,19 +253,12 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
 
 
 def decode_override(override: WireOverride) -> Override:
-    """Convert an override from its wire form. Raise ValueError if its kind does not allow its value."""
-    if override.kind in _ALLOWED_VALUES and override.value not in _ALLOWED_VALUES[override.kind]:
-        raise ValueError
-    return Override(
-        kind=override.kind.value,
-        subject=override.subject,
-        value=override.value,
-        version=override.version,
-        at_s=override.at_s,
-        expires_s=override.expires_s,
-        by=override.by,
-        reason=override.reason,
-    )
+    """Convert an override from its wire form. Raise ValueError if its values do not match the fields of its kind."""
+    common = {name: getattr(override, name) for name in OverrideBase.__struct_fields__}
+    if override.values is None:
+        return Tombstone(removed_tag=override.tag, **common)
+    own = dict(zip(_OWN_FIELDS[override.tag], override.values, strict=True))
+    return msgspec.convert(common | own, KINDS[override.tag])
 
 
 def pack_interfaces(interfaces: Sequence[InterfaceInfo]) -> bytes:

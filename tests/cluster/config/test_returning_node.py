@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import VersionStore
 from hbcore.model.heartbeat import MAX_OVERRIDES
-from hbcore.model.override import Override
+from hbcore.model.override import PinOverride, Tombstone
 from tests.support.cluster.database import MANUAL_FAILBACK, PAIR, PAIR_WITH_WITNESS, THREE_NODES, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
@@ -126,7 +126,9 @@ def test_returning_node_does_not_start_a_database_that_was_stopped_meanwhile() -
         c.wait_serving("node2")
         run(c, "node2", f"group stop {VIP}")
         # With this many, the stop is in only one of forty heartbeats.
-        tombstones = [Override("pin", f"old{number}", "", 1) for number in range(40 * MAX_OVERRIDES)]
+        tombstones = [
+            Tombstone(f"old{number}", PinOverride.get_tag(), version=1) for number in range(40 * MAX_OVERRIDES)
+        ]
         for node in ("node2", "node3"):
             stop_hbcored(c, node)
             stored = node_state.peek(c.directory(node, "state"))

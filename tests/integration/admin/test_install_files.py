@@ -10,7 +10,7 @@ from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.requests.config_files import InstallFiles
 from hbcore.host.storage import node_state
 from hbcore.model.effects import StoredGroup, StoredState
-from hbcore.model.override import Override
+from hbcore.model.override import StandbyOverride
 
 FILES: dict[str, bytes | None] = {
     "ha.cf": b"bcast eth0\nnode node1 node2\n",
@@ -25,7 +25,7 @@ def test_overrides_are_discarded_only_on_request_and_votes_are_kept(
 ) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     monkeypatch.setenv("HBCORE_NODE", "node1")
-    stored = StoredState((StoredGroup("db", vote="node2"),), (Override("mode", "node1", "standby", 1),))
+    stored = StoredState((StoredGroup("db", vote="node2"),), (StandbyOverride("node1", version=1),))
     node_state.save(tmp_path, stored)
     request = InstallFiles(files=FILES, clear_overrides=clear)
     context = AdminContext(config_dir=tmp_path / "ha.d")

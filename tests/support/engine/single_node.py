@@ -51,6 +51,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
+from hbcore.model.override import StopOverride
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from tests.support.engine.log_events import assert_valid_event
 from tests.support.engine.state_cache import cached_state
@@ -280,7 +281,7 @@ def owner_node(
 def stopped_owner() -> SingleNode:
     """Return a node that owns the group, which the operator has stopped."""
     node = owner_node()
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(500, node.heartbeat(epoch=4))
     assert node.group.is_owner and node.group.phase is GroupPhase.IDLE
     return node

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 
 import msgspec
+from msgspec.structs import replace
 
 from hbcore.links.codec.envelope import sign_payload
 from hbcore.model.heartbeat import (
@@ -21,7 +22,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
 )
 from hbcore.model.keys import AuthKey, AuthMethod
-from hbcore.model.override import Override
+from tests.support.links.heartbeats import ALL_OVERRIDES
 
 CLUSTER = b"webpair1"
 HEADER_BYTES = 16
@@ -47,7 +48,9 @@ def random_heartbeat(rng: random.Random) -> Heartbeat:
         for _ in range(rng.randrange(4))
     )
     overrides = tuple(
-        Override("pin", f"group{i}", rng.choice(["node1", ""]), rng.choice(u63), 1, 2, "anna", "é" * rng.randrange(120))
+        replace(
+            rng.choice(ALL_OVERRIDES), subject=f"group{i}", version=rng.choice(u63), reason="é" * rng.randrange(120)
+        )
         for i in range(rng.choice([0, 0, 1, 3]))
     )
     return Heartbeat(

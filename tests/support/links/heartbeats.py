@@ -23,7 +23,29 @@ from hbcore.model.heartbeat import (
     Proposal,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.model.override import Override
+from hbcore.model.override import (
+    CleanupOverride,
+    FencingOverride,
+    ForcedQuorumOverride,
+    HomeOverride,
+    IdentityOverride,
+    IgnoreArpOverride,
+    MaintenanceOverride,
+    MovedOverride,
+    NodeMaintenanceOverride,
+    NoSbdOverride,
+    OffOverride,
+    OffProof,
+    OmissionOverride,
+    OutdateOverride,
+    Override,
+    PinOverride,
+    RestartOverride,
+    RestartStage,
+    StandbyOverride,
+    StopOverride,
+    Tombstone,
+)
 
 CLUSTER = b"webpair1"
 SHA1 = AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92")
@@ -46,7 +68,27 @@ SAMPLE_HEARTBEAT = Heartbeat(
     ),
     (312,),
 )
-OVERRIDE = Override("mode", "node1", "standby", 4, 1_753_000_000, 0, "anna", "kernel update")
+OVERRIDE = StandbyOverride("node1", version=4, at_s=1_753_000_000, by="anna", reason="kernel update")
+ALL_OVERRIDES: tuple[Override, ...] = (  # one of each record type
+    StandbyOverride("node1", version=1, at_s=1_753_000_000, expires_s=1_753_003_600, by="anna", reason="kernel update"),
+    StopOverride("web", version=2),
+    PinOverride("web", "node2", temporary=True, version=3),
+    CleanupOverride("web", confirms_stop=True, version=4),
+    OffOverride("node3", 77, OffProof.DEVICE, version=5, by_node="node1"),
+    HomeOverride("web", "node1", version=6),
+    Tombstone("mail", PinOverride.get_tag(), version=7),
+    MovedOverride("web", "node3", 2, version=8),
+    RestartOverride("web", RestartStage.ACCEPTED, 78, 12, 0xABCDEF02, 8, version=9),
+    MaintenanceOverride("web", "node1", ending=True, version=10),
+    OmissionOverride("web", 7, 0x1234567, version=11),
+    ForcedQuorumOverride("node1", 79, version=12),
+    IgnoreArpOverride("node3", 80, version=13),
+    FencingOverride("node3", "node2", version=14),
+    OutdateOverride("r0", "c0ffee", "node2", done=True, version=15),
+    IdentityOverride("0123456789ab", "web", version=16),
+    NodeMaintenanceOverride("node2", version=17),
+    NoSbdOverride("node2", version=18),
+)
 
 
 def with_overrides(*overrides: Override, seq: int = 5) -> Heartbeat:

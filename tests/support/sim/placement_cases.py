@@ -21,6 +21,7 @@ from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, GroupDef, Resource
 from hbcore.model.events import Actor, CommandReceived
+from hbcore.model.override import PinOverride, StandbyOverride, StopOverride
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -192,10 +193,10 @@ class PlacementCase:
     def _read_state(self) -> object:
         """Return the locations, and the operator's overrides as each node has them."""
         overrides = {
-            (item.kind, item.subject, item.value, item.expires_s, machine.name)
+            (item.get_tag(), item.subject, item.content, item.expires_s, machine.name)
             for machine in self.world.machines
             for item in get_engine(machine).state.overrides.all()
-            if item.value and item.kind in ("pin", "run", "mode")
+            if isinstance(item, (PinOverride, StopOverride, StandbyOverride))
         }
         return self.locate(), sorted(overrides)
 

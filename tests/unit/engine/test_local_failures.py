@@ -41,6 +41,7 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import Connectivity, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
+from hbcore.model.override import StopOverride, Tombstone
 from tests.support.engine.single_node import (
     LOCAL_MAC,
     PEER_IP,
@@ -121,7 +122,7 @@ def test_owner_announces_its_address_when_the_carrier_returns() -> None:
 def test_failed_stop_is_retried_ten_times_a_second_apart_then_blocks() -> None:
     node = owner_node()
     node.stop_outcome, node.status_outcome = OperationOutcome.FAILED, OperationOutcome.RUNNING
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     first_effect = len(node.effects)
     attempt_times_ns: list[int] = []
     for _ in range(15 * 50):
@@ -426,7 +427,7 @@ def test_owner_does_not_start_while_the_peer_answers_for_the_address() -> None:
     node = stopped_owner()
     node.vip_answers = True
     node.run(2000)
-    node.engine.state.overrides.put("run", "web", "", now_s=0)
+    node.engine.state.overrides.put(Tombstone.of(StopOverride, "web"), now_s=0)
     node.run(1000)
     assert node.group.is_owner and node.group.phase is GroupPhase.IDLE
     node.vip_answers = False

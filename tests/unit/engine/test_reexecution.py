@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig, ResourcePolicy
+from hbcore.model.override import StandbyOverride
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.configs import DEVICE, with_fence_devices, with_ping_node
@@ -68,7 +69,7 @@ def test_owner_that_could_not_start_the_group_still_adopts_it() -> None:
     sim = MajoritySim(PAIR)
     sim.node(2).power_off()
     sim.world.run(1)
-    state_of(sim.node(1)).overrides.put("mode", "node1", "standby", now_s=1)
+    state_of(sim.node(1)).overrides.put(StandbyOverride("node1"), now_s=1)
     sim.world.run(1)
     reload(sim.node(1))
     sim.world.run(3)

@@ -14,6 +14,7 @@ from hbcore.engine.groups.lifecycle import STOP_RETRIES, GroupPhase
 from hbcore.engine.policy.protection_gaps import find_protection_gaps
 from hbcore.model.config import SECOND, ClusterConfig, Resource, ResourcePolicy
 from hbcore.model.events import OperationOutcome
+from hbcore.model.override import StopOverride
 from tests.support.engine.active_active import (
     A,
     active_active_config,
@@ -128,7 +129,7 @@ def test_e5_failed_stop_of_a_resource_that_is_not_running_counts_as_success() ->
     node = owner_node()
     node.stop_outcome = OperationOutcome.FAILED
     node.started.clear()  # the stop reports a failure, but nothing runs
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(300, node.heartbeat(epoch=4))
     assert node.group.phase is GroupPhase.IDLE and "stop-blocked" not in node.codes
     assert node.resources_run("stop") == ["httpd", VIP]

@@ -45,6 +45,7 @@ from hbcore.model.events import (
     WallClockRead,
 )
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
+from hbcore.model.override import CleanupOverride, MovedOverride, PinOverride, StandbyOverride, StopOverride
 from tests.support.engine.single_node import (
     LOCAL_MAC,
     PEER_IP,
@@ -324,10 +325,13 @@ def test_release_is_published_after_200_ms_if_the_state_write_is_pending(ms: int
 
 def test_stored_state_has_peer_addresses_overrides_and_group_ownership() -> None:
     node = owner_node()
-    node.engine.state.overrides.put("pin", "web", "node1", now_s=7)
+    node.engine.state.overrides.put(PinOverride("web", "node1"), now_s=7)
     (stored,) = [e.stored for e in node.step(Tick()) if isinstance(e, PersistState)]
     assert (stored.peer_macs, stored.peer_base_ips) == ((PEER_MAC,), (PEER_IP,))
-    assert [(override.kind, override.value) for override in stored.overrides] == [("moved", "1"), ("pin", "node1")]
+    assert [(type(override), override.content) for override in stored.overrides] == [
+        (MovedOverride, ("1",)),
+        (PinOverride, ("node1",)),
+    ]
     (group,) = stored.groups
     assert (group.name, group.epoch, group.assigned) == ("web", 4, True)
 
@@ -340,7 +344,7 @@ def test_unix_time_is_monotonic_time_plus_the_wall_clock_offset() -> None:
 
 def test_standby_mode_is_published() -> None:
     node = non_owner_node()
-    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.engine.state.overrides.put(StandbyOverride("node2"), now_s=0)
     node.step(Tick())
     assert [e for e in node.effects if isinstance(e, PublishReport)][-1].report.mode is NodeMode.STANDBY
 
@@ -382,9 +386,9 @@ def test_report_describes_the_node_and_each_group() -> None:
 
 def test_overrides_are_published_only_while_the_peer_has_another_digest() -> None:
     node = non_owner_node()
-    node.engine.state.overrides.put("pin", "web", "node1", now_s=7)
+    node.engine.state.overrides.put(PinOverride("web", "node1"), now_s=7)
     received = node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED)
-    for digest, expected_kinds in ((1, ["pin"]), (node.engine.state.overrides.digest(), [])):
+    for digest, expected_kinds in ((1, [PinOverride]), (node.engine.state.overrides.digest(), [])):
         report = replace(received.heartbeat.report, overrides_digest=digest)
         node.run(200, replace(received, heartbeat=replace(received.heartbeat, report=report)))
         assert [
@@ -411,7 +415,7 @@ def test_probe_round_needs_an_interface_and_must_be_due_and_not_pending() -> Non
 
 def test_clear_override_is_applied_once() -> None:
     node = owner_node()
-    node.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
+    node.engine.state.overrides.put(CleanupOverride("web"), now_s=0)
     for failures in (0, 3):
         node.group.lifecycle.resources[0].failures = 3
         node.step(Tick())
@@ -420,7 +424,7 @@ def test_clear_override_is_applied_once() -> None:
 
 def test_only_start_operations_have_a_deadline() -> None:
     node = owner_node()
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(100, node.heartbeat(epoch=4))
     deadlines = {e.operation: e.not_after_ns for e in node.effects if isinstance(e, RunOperation)}
     assert deadlines["status"] == deadlines["stop"] == 0 < deadlines["start"]

@@ -24,6 +24,7 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
+from hbcore.model.override import StopOverride
 from tests.support.engine.single_node import PEER_MAC, SingleNode, non_owner_node, owner_node
 from tests.support.engine.two_nodes import PING, VIP
 
@@ -135,7 +136,7 @@ def test_no_operation_or_probe_starts_while_pulse_is_silent() -> None:
     node = owner_node()
     node.run(300, node.heartbeat(epoch=4))
     heard_ns = node.now
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.effects.clear()
     for ms in (301, 400, 1000, 3000):
         node.now = heard_ns + ms * MS

@@ -52,6 +52,7 @@ from hbcore.model.events import (
     WatchdogStatus,
 )
 from hbcore.model.heartbeat import InterfaceInfo
+from hbcore.model.override import Tombstone
 from tests.support.sim.cluster.batching import EventBatcher
 from tests.support.sim.cluster.drbd import TICK_NS
 from tests.support.sim.cluster.drbd_driver import SimDrbdDriver
@@ -235,7 +236,9 @@ class SimDaemon:
         state = self.engine.state
         now_ns = self.machine.now
         self._clock_due_ns = now_ns + CLOCK_POLL_NS
-        if any(one.value and 0 < one.expires_s <= state.unix_s(now_ns) for one in state.overrides.all()):
+        if any(
+            0 < one.expires_s <= state.unix_s(now_ns) for one in state.overrides.all() if type(one) is not Tombstone
+        ):
             self.event_queue.appendleft(WallClockRead(now_ns + state.wall_offset_ns))
 
     def inspect_host(self) -> None:

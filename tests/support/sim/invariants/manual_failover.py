@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from hbcore.model.commands import CommandPlan, CommandVerb
 from hbcore.model.effects import Effect, LogEvent, RunOperation
+from hbcore.model.override import CleanupOverride, StopOverride
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -34,7 +35,7 @@ class ManualFailoverChecker:
         self._approvals: Counter[tuple[str, str]] = Counter()  # the unused ones, by group and node
 
     def on_plan(self, plan: CommandPlan) -> None:
-        is_plain_start = any(kind in ("run", "clear") for kind, _, _, _ in plan.overrides)
+        is_plain_start = any(override.kind in (StopOverride, CleanupOverride) for override in plan.overrides)
         for name, node in plan.expected:
             is_failover = plan.command.verb is CommandVerb.START and name == plan.command.group and not is_plain_start
             if is_failover or plan.command.verb in _MOVING_VERBS:

@@ -10,7 +10,7 @@ from hbcore.admin.change.identities import derive_overrides, list_former_homes
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import StoredVersion
 from hbcore.model.effects import StoredState
-from hbcore.model.override import Override
+from hbcore.model.override import HomeOverride, IdentityOverride
 
 
 def build_version(number: int, haresources: bytes) -> StoredVersion:
@@ -20,9 +20,10 @@ def build_version(number: int, haresources: bytes) -> StoredVersion:
 
 def test_rollback_of_a_removal_restores_the_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
-    node_state.save(tmp_path, StoredState(overrides=(Override("home", "10.0.0.1", "node2", 1),)))
+    node_state.save(tmp_path, StoredState(overrides=(HomeOverride("10.0.0.1", "node2", version=1),)))
     target = build_version(1, b"node1 10.0.0.1/24/eth0\n")
     head = build_version(2, b"")
     binding, home = derive_overrides(head, target.files, {}, list_former_homes(head, target))
-    assert (home.kind, home.subject, home.value) == ("home", binding.value, "node2")
+    assert isinstance(binding, IdentityOverride) and isinstance(home, HomeOverride)
+    assert (home.subject, home.node) == (binding.identity, "node2")
     assert list_former_homes(target, target) == ()

@@ -24,6 +24,7 @@ from hbcore.model.events import (
     OperationOutcome,
 )
 from hbcore.model.heartbeat import OwnershipState
+from hbcore.model.override import StopOverride
 from tests.support.engine.single_node import SingleNode, owner_node, restarted_owner, suspended_owner
 from tests.support.engine.two_nodes import VIP
 
@@ -98,7 +99,7 @@ def test_lease_expiry_during_probing_is_handled_when_the_probe_finishes() -> Non
 def test_lease_expiry_during_a_stop_becomes_the_reason_and_removes_addresses_at_once() -> None:
     node = owner_node()
     node.slow = True
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(100, node.heartbeat(epoch=4))
     assert (node.group.phase, node.group.lifecycle.stop_reason[0], node.resources_run("stop")) == (
         GroupPhase.STOPPING,

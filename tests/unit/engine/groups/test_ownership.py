@@ -37,6 +37,7 @@ from hbcore.model.events import (
     StatePersisted,
 )
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
+from hbcore.model.override import CleanupOverride, PinOverride, StandbyOverride, StopOverride, Tombstone
 from tests.support.engine.single_node import (
     KNOWN_PEER,
     LOCAL_MAC,
@@ -145,7 +146,7 @@ def test_node_that_cannot_start_the_group_probes_rarely() -> None:
         node = stopped_owner()
         node.ping_answers = False  # keeps the group from starting
         node.run(600)
-        node.engine.state.overrides.put("run", "web", "", now_s=1)
+        node.engine.state.overrides.put(Tombstone.of(StopOverride, "web"), now_s=1)
         node.group.lifecycle.failed = failed
         node.effects.clear()
         node.run(4000)
@@ -225,7 +226,7 @@ def test_release_is_not_repeated_while_an_operation_or_state_write_is_pending() 
 def test_claim_ends_without_a_new_epoch_when_stored_ownership_is_confirmed(wanted: bool) -> None:
     node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
     node.run_until_claiming()
-    node.engine.state.overrides.put("run", "web", "" if wanted else "stopped", now_s=0)
+    node.engine.state.overrides.put(Tombstone.of(StopOverride, "web") if wanted else StopOverride("web"), now_s=0)
     node.step(node.heartbeat(epoch=3))
     assert node.group.is_owner and node.group.ownership.epoch == 4
     assert bool(node.resources_run("start")) is wanted and node.group.lifecycle.since_ns == node.now
@@ -394,10 +395,10 @@ def test_claim_of_a_group_without_an_address_needs_no_probe_result() -> None:
 
 def test_takeover_clears_the_pin_to_the_lost_peer() -> None:
     node = non_owner_node()
-    node.engine.state.overrides.put("pin", "web", "node1", now_s=0)
+    node.engine.state.overrides.put(PinOverride("web", "node1"), now_s=0)
     node.run(1500)
-    pin = node.engine.state.overrides.get("pin", "web")
-    assert node.group.is_owner and pin is not None and (pin.value, pin.by) == ("", "node2")
+    pin = node.engine.state.overrides.get_entry(PinOverride, "web")
+    assert node.group.is_owner and isinstance(pin, Tombstone) and pin.by_node == "node2"
 
 
 @pytest.mark.parametrize(("exclusive", "duration_ms"), [(False, 100), (True, 200)])
@@ -537,7 +538,7 @@ def test_non_owner_without_connectivity_does_not_probe_the_address() -> None:
 @pytest.mark.rule("takeover")
 def test_standby_node_does_not_claim_even_from_a_fenced_peer() -> None:
     node = non_owner_node()
-    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.engine.state.overrides.put(StandbyOverride("node2"), now_s=0)
     node.run(3000)
     assert node.group.decision == "S0" and not node.group.is_owner, "a node in standby does not probe either"
     node.engine.state.peer.confirm_off(node.now, by_device=False)
@@ -549,12 +550,12 @@ def test_standby_node_does_not_claim_even_from_a_fenced_peer() -> None:
 def test_group_found_running_again_does_not_reuse_its_earlier_lease_opening() -> None:
     node = owner_node()
     node.stop_outcome, node.status_outcome = OperationOutcome.FAILED, OperationOutcome.RUNNING
-    node.engine.state.overrides.put("pin", "web", "node2", now_s=0)
+    node.engine.state.overrides.put(PinOverride("web", "node2"), now_s=0)
     node.run(14_000, node.heartbeat(epoch=4))
     node.run(200)
     assert node.group.phase is GroupPhase.BLOCKED
-    node.engine.state.overrides.put("pin", "web", "", now_s=0)
-    node.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
+    node.engine.state.overrides.put(Tombstone.of(PinOverride, "web"), now_s=0)
+    node.engine.state.overrides.put(CleanupOverride("web"), now_s=0)
     node.run(360)
     assert node.group.phase.value == "claiming"
     (lease,) = [e for e in node.effects if isinstance(e, SetLeases)][-1].held
@@ -637,7 +638,7 @@ def test_ownership_is_released_if_the_interface_is_missing() -> None:
 def test_planned_handover_is_canceled_if_the_peer_is_lost_during_the_stop() -> None:
     node = owner_node()
     node.slow = True
-    node.engine.state.overrides.put("pin", "web", "node2", now_s=0)
+    node.engine.state.overrides.put(PinOverride("web", "node2"), now_s=0)
     node.step(node.heartbeat(epoch=4))
     node.run(1000)
     assert node.group.phase is GroupPhase.STOPPING

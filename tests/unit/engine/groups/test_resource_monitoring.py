@@ -15,6 +15,7 @@ from hbcore.model.config import MS, SECOND, Address, OnFail, Resource, ResourceP
 from hbcore.model.effects import LogEvent, RunOperation
 from hbcore.model.events import Actor, CommandReceived, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
+from hbcore.model.override import CleanupOverride, StopOverride
 from tests.support.engine.single_node import SingleNode, owner_node
 from tests.support.engine.state_cache import cached_state
 
@@ -193,7 +194,7 @@ def test_pending_monitor_does_not_delay_a_stop_and_its_late_result_is_ignored() 
     node.slow = True
     node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4), step_ms=100)
     (monitor,) = [e for e in node.effects if isinstance(e, RunOperation)]
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(40, node.heartbeat(epoch=4))
     assert starts_and_stops(node) == ["stop httpd"]
     node.step(OperationFinished(monitor.op, OperationOutcome.STOPPED))
@@ -214,7 +215,7 @@ def test_each_operation_uses_the_timeout_from_the_resource_policy() -> None:
     policy = ResourcePolicy(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
     node = owner_node(extra_resources=(replace(MAILER, policy=policy),))
     node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4), step_ms=100)
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     node.run(200, node.heartbeat(epoch=4))
     timeouts = {
         e.operation: e.timeout_ns for e in node.effects if isinstance(e, RunOperation) and e.resource.name == "mailer"
@@ -227,7 +228,7 @@ def test_clear_resets_the_failure_history(spent: bool) -> None:
     node = monitored_owner()
     for _ in range(3 + spent):
         crash_resource(node)
-    node.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
+    node.engine.state.overrides.put(CleanupOverride("web"), now_s=0)
     node.run(100, node.heartbeat(epoch=5))
     assert (
         resource_state(node).failures == 0

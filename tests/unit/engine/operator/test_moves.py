@@ -9,6 +9,7 @@ from hbcore.engine.operator.pins import cancel_move, set_pin
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
+from hbcore.model.override import PinOverride
 from tests.support.engine.majority import PROXY, MajoritySim, database_config, nodes_running
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
@@ -164,7 +165,7 @@ def test_move_of_several_groups_fails_if_only_the_first_is_canceled() -> None:
     assert sim.node(1).run_command("takeover", "node2") == ""
     engine = sim.node(1).engine
     assert engine is not None
-    cancel_move(engine.state.overrides, GROUP, now_s=0, by="node1")
+    cancel_move(engine.state.overrides, GROUP, now_s=0, by_node="node1")
     assert run_until_finished(sim, 1) == ["command-superseded"]
 
 
@@ -181,6 +182,6 @@ def test_pin_ends_with_the_membership_of_its_node() -> None:
     sim = MajoritySim(build_cluster(2))
     for machine in sim.world.machines:
         assert machine.engine is not None
-        set_pin(machine.engine.state.overrides, GROUP, "replaced", now_s=0, by="root")
+        set_pin(machine.engine.state.overrides, PinOverride(GROUP, "replaced", by="root"), now_s=0)
     sim.run(2)
     assert (sim.owners(), pinned_nodes(sim)) == (["node1"], {""})

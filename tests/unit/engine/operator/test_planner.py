@@ -9,6 +9,7 @@ plans that are the same as in the state "at home". To regenerate it, run the fol
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import asdict
 
 from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.operator.postconditions import Unmet
@@ -16,6 +17,7 @@ from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import SECOND
 from hbcore.model.events import Actor, CommandReceived, GroupEnvironment, InterfacesRead
 from hbcore.model.heartbeat import InterfaceInfo
+from hbcore.model.override import CleanupOverride, MovedOverride, Override, OverrideBase, PinOverride, Tombstone
 from tests.support.engine.plan_states import (
     STATES,
     A,
@@ -47,11 +49,20 @@ def format_plan(sim: TwoNodeSim, plan: CommandPlan) -> list[str]:
         route = f" {step.node}" + (f" > {step.to}" if step.to else "")
         lines.append(f"{step.kind} {step.subject}{route}{outage} {step.code}{format_args(step.args)}".rstrip())
     lines += [f"warns {code}{format_args(pairs)}" for code, pairs in plan.warnings]
-    for kind, subject, value, expires_s in plan.overrides:
-        hours = f" for {(expires_s - now_s(sim)) / 3600:.1f} h" if expires_s else ""
-        lines.append(f"sets {kind} {subject} '{value}'{hours}")
+    for override in plan.overrides:
+        hours = f" for {(override.expires_s - now_s(sim)) / 3600:.1f} h" if override.expires_s else ""
+        lines.append(f"{format_override(override)}{hours}")
     lines += [f"expects {group} on {node or 'none'}" for group, node in plan.expected]
     return [*lines, f"level {plan.level}"]
+
+
+def format_override(override: Override) -> str:
+    """Format an override's kind and subject, and those of its own fields that are set."""
+    words = [override.kind.__name__, override.subject]
+    if isinstance(override, Tombstone):
+        return " ".join(["removes", *words])
+    own = {name: value for name, value in asdict(override).items() if name not in OverrideBase.__struct_fields__}
+    return " ".join(["sets", *words, *(f"{name}={value}" for name, value in own.items() if value)])
 
 
 def now_s(sim: TwoNodeSim) -> int:
@@ -154,9 +165,7 @@ def test_scoped_standby_only_pins_the_groups_in_scope() -> None:
     sim.run(3)
     engine = sim.nodes[0].engine
     assert engine is not None
-    assert [(r.kind, r.subject, r.value) for r in engine.state.overrides.all() if r.kind == "pin"] == [
-        ("pin", "web", B)
-    ]
+    assert [(r.subject, r.content) for r in engine.state.overrides.all() if r.kind is PinOverride] == [("web", (B,))]
 
 
 def test_stop_completes_if_the_owner_dies_before_confirming_it() -> None:
@@ -227,13 +236,13 @@ def test_cleanup_resets_failures_on_both_nodes_and_keeps_the_pin() -> None:
     assert [group.lifecycle.resources[-1].failures for group in groups] == [0, 0]
     assert running_groups(sim) == (set(), {"web", "job"})
     assert [
-        (override.kind, override.value)
+        (type(override), override.content)
         for override in engines[1].state.overrides.all()  # type: ignore[union-attr]
         if override.subject == "web"
     ] == [
-        ("clear", "cleared"),
-        ("moved", "1"),
-        ("pin", B),
+        (CleanupOverride, CleanupOverride("web").content),
+        (MovedOverride, ("1",)),
+        (PinOverride, (B,)),
     ]
 
 
@@ -246,8 +255,8 @@ def test_move_records_the_user_reason_and_expiry_in_its_pin() -> None:
     actor = Actor(1000, name="", reason="a test")
     plan = engine.plan(now, command)
     assert plan.expected == (("web", B),) and engine.step(now, CommandReceived(1, plan, actor))
-    (override,) = [r for r in engine.state.overrides.all() if r.kind == "pin" and r.value]
-    assert (override.subject, override.value, override.by, override.reason) == ("web", B, "1000", "a test")
+    (override,) = [r for r in engine.state.overrides.all() if isinstance(r, PinOverride)]
+    assert (override.subject, override.node, override.by, override.reason) == ("web", B, "1000", "a test")
     assert override.expires_s - engine.state.unix_s(now) == 7200
     assert engine.plan(now, Command(CommandVerb("online"), B)).refused == "not-standby" and list(
         engine.pending_commands

@@ -9,6 +9,7 @@ from hbcore.engine.operator.repetition import Repetition, find_repetition
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import Actor, CommandReceived, WallClockRead
+from hbcore.model.override import PinOverride
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, sim_in_state, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
 
@@ -120,8 +121,8 @@ def test_repeated_temporary_move_extends_the_pin_and_undo_restores_it(start_s: i
     def read_expiry() -> int:
         engine = sim.world.machines[1].engine
         assert engine is not None
-        pin = engine.state.overrides.get("pin", "web")
-        assert pin is not None and pin.value == B
+        pin = engine.state.overrides.get(PinOverride, "web")
+        assert pin is not None and pin.node == B
         return pin.expires_s
 
     execute(sim, 0, move)

@@ -13,6 +13,7 @@ from hbcore.engine.policy import two_node
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND
 from hbcore.model.events import WallClockRead
+from hbcore.model.override import FencingOverride
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior
 from tests.support.sim.configs import build_cluster
@@ -93,7 +94,7 @@ def test_owner_that_may_not_start_resources_stops_nothing() -> None:
     sim = MajoritySim(database_config(2))
     engine = sim.node(1).engine
     assert engine is not None
-    engine.state.overrides.put("fencing", "node1", "node2", now_s=0, by="node2")
+    engine.state.overrides.put(FencingOverride("node1", "node2", by_node="node2"), now_s=0)
     command = request_restart(sim, 1)
     assert record_changes(sim, 0.5) == [] and command.failed_ns
 

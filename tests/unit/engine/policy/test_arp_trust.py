@@ -11,6 +11,7 @@ from hbcore.engine.operator import planner
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.events import Actor, CommandReceived, ShutdownRequested
+from hbcore.model.override import IgnoreArpOverride
 from tests.support.engine.majority import MajoritySim, database_config
 from tests.support.sim.cluster.daemon import GATEWAY_MAC
 from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
@@ -177,7 +178,7 @@ def test_override_applies_until_the_node_returns(nodes: int) -> None:
     sim.node(1).boot()
     sim.run(4)
     engine = sim.node(2).engine
-    assert engine is not None and not engine.state.overrides.value("no-arp", "node1")
+    assert engine is not None and not engine.state.overrides.get(IgnoreArpOverride, "node1")
 
 
 @pytest.mark.slow

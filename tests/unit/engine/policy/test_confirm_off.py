@@ -6,6 +6,7 @@ import pytest
 
 from hbcore.model.config import ClusterConfig
 from hbcore.model.events import NodeListMismatch
+from hbcore.model.override import FencingOverride, OffOverride, OffProof
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.engine.plan_states import A, sim_in_state
 from tests.support.engine.two_nodes import TwoNodeSim
@@ -115,7 +116,9 @@ def test_disproved_confirmation_stays_disproved_after_a_reload() -> None:
     sim.world.run(2)
     witness = sim.node(3).engine
     assert witness is not None
-    witness.state.overrides.put("off", "node1", str(witness.state.peers["node1"].incarnation), now_s=1, by="root")
+    witness.state.overrides.put(
+        OffOverride("node1", witness.state.peers["node1"].incarnation, OffProof.OPERATOR, by="root"), now_s=1
+    )
     run_exclusively(sim, 2)
     assert sim.node(2).hot_restart(sim.node(2).config) == ""
     run_exclusively(sim, 3)
@@ -180,7 +183,7 @@ def test_target_waits_out_an_announced_fence_unless_the_fencer_is_confirmed_off(
     target = sim.node(2).engine
     assert target is not None
     sim.node(1).power_off()
-    target.state.overrides.put("fencing", "node2", "node1", now_s=1, by="node1")
+    target.state.overrides.put(FencingOverride("node2", "node1", by_node="node1"), now_s=1)
     sim.world.run(10)
     assert (nodes_running(sim), sim.checker.counts["fencing"]) == ([], 0)
     assert sim.node(2).run_command("fence", "node1") == ""

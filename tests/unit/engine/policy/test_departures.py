@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from hbcore.engine.membership import off
 from hbcore.engine.policy.admission import DEPARTURE_IN_DOUBT, find_refusal
 from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource
+from hbcore.model.override import OffOverride
 from hbcore.model.timing import PROFILES
 from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running
 from tests.support.sim.configs import DEVICE, with_fence_devices, with_takeover_delay
@@ -176,5 +177,5 @@ def test_relayed_departure_does_not_end_a_vote_for_a_later_incarnation(reboots: 
     assert sim.node(2).run_command("online", "node2") == ""
     sim.run(FENCING_DUE_S)
     engine = sim.node(3).engine
-    assert engine is not None and engine.state.overrides.value(off.OFF_OVERRIDE, "node1")
+    assert engine is not None and engine.state.overrides.get(OffOverride, "node1")
     assert nodes_running(sim) == ["node1"]

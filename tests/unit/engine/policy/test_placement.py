@@ -27,6 +27,7 @@ from hbcore.model.events import (
     Tick,
 )
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
+from hbcore.model.override import PinOverride, StandbyOverride, StopOverride, Tombstone
 from tests.support.engine.single_node import KNOWN_PEER, SingleNode, non_owner_node, owner_node, stopped_owner
 from tests.support.engine.two_nodes import PING
 
@@ -49,9 +50,9 @@ def test_each_local_blocker_is_reported_on_its_own(code: str) -> None:
     state.note_version(ConfigVersion(2 if code == "config-differs" else 0))
     state.membership.leaving, group.lifecycle.failed = code == "leaving", code == "start-failed-here"
     if code == "stopped-by-operator":
-        state.overrides.put("run", "web", "stopped", now_s=0)
+        state.overrides.put(StopOverride("web"), now_s=0)
     elif code == "standby-here":
-        state.overrides.put("mode", "node1", "standby", now_s=0)
+        state.overrides.put(StandbyOverride("node1"), now_s=0)
     elif code == "script-missing":
         group.environment = replace(group.environment, problem=code)
     assert list(eligibility._local_blockers(state, group, node.now)) == [code] * bool(code)
@@ -93,7 +94,7 @@ def test_each_peer_blocker_is_reported_for_its_own_cause(heard: dict[str, Any], 
 def test_standby_override_blocks_the_peer_before_the_peer_reports_it() -> None:
     node = SingleNode()
     node.step(node.heartbeat())
-    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.engine.state.overrides.put(StandbyOverride("node2"), now_s=0)
     assert list(eligibility._peer_blockers(node.engine.state, node.engine.state.peer, node.group, node.now)) == [
         "peer-standby"
     ]
@@ -136,7 +137,7 @@ def test_node_that_failed_before_a_reboot_gets_a_takeover_but_no_failback() -> N
     node = non_preferred_owner()
     node.run(200, node.heartbeat(epoch=4, failed=True))
     assert placement(node) == ("node2", "failback-failed-earlier")
-    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.engine.state.overrides.put(StandbyOverride("node2"), now_s=0)
     assert placement(node) == ("node1", "standby-here"), "standby overrides the earlier failure"
     preferred.run_until_claiming().run(3000)
     assert preferred.group.is_owner and preferred.group.phase is GroupPhase.RUNNING, (
@@ -153,17 +154,17 @@ def test_group_fails_back_unless_a_setting_override_or_blocker_prevents_it() -> 
     assert placement(node) == ("node2", "failback-damped")
     node.engine.state.config = replace(node.config, auto_failback=False)
     assert placement(node) == ("node2", "failback-off")
-    node.engine.state.overrides.put("pin", "web", "node2", now_s=0)
+    node.engine.state.overrides.put(PinOverride("web", "node2"), now_s=0)
     assert placement(node) == ("node2", "pinned")
-    node.engine.state.overrides.put("pin", "web", "node1", now_s=0)
+    node.engine.state.overrides.put(PinOverride("web", "node1"), now_s=0)
     assert placement(node) == ("node1", "pinned")
     node.step(node.heartbeat(epoch=4, mode=NodeMode.LEAVING))
     assert placement(node) == ("node2", "peer-not-ready"), "the pinned node is not eligible"
-    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.engine.state.overrides.put(StandbyOverride("node2"), now_s=0)
     assert placement(node) == ("node2", "peer-not-ready"), "neither node is eligible"
     node.step(node.heartbeat(epoch=4))
     assert placement(node) == ("node1", "standby-here")
-    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.engine.state.overrides.put(StopOverride("web"), now_s=0)
     assert placement(node) == (None, "stopped-by-operator")
 
 
@@ -197,7 +198,7 @@ def test_running_group_is_not_moved_by_a_blocker_that_only_affects_starts(proble
     idle = stopped_owner()
     idle.group.configured_ns -= idle.engine.state.lease.grace_ns
     idle.group.environment = replace(idle.group.environment, problem=problem)
-    idle.engine.state.overrides.put("run", "web", "", now_s=0)
+    idle.engine.state.overrides.put(Tombstone.of(StopOverride, "web"), now_s=0)
     assert placement(idle) == ("node2", problem)
 
 
@@ -209,7 +210,7 @@ def test_standby_node_is_eligible_only_if_the_peer_is_in_standby_too(mine: bool,
     node = SingleNode()
     node.step(node.heartbeat(mode=NodeMode.STANDBY if theirs else NodeMode.ONLINE))
     if mine:
-        node.engine.state.overrides.put("mode", "node1", "standby", now_s=0)
+        node.engine.state.overrides.put(StandbyOverride("node1"), now_s=0)
     assert eligibility.is_eligible(node.engine.state, node.group, node.now) is starts
     node.group.lifecycle.failed = True
     assert not eligibility.is_eligible(node.engine.state, node.group, node.now)
@@ -235,7 +236,7 @@ def test_only_unplanned_failbacks_are_counted_and_the_last_eight_are_kept(
     node = non_preferred_owner()
     node.group.failback.unplanned, node.group.failback.history_s = unplanned, tuple(range(7))
     if pinned:
-        node.engine.state.overrides.put("pin", "web", pinned, now_s=0)
+        node.engine.state.overrides.put(PinOverride("web", pinned), now_s=0)
     node.step(node.heartbeat(epoch=4))
     assert "moving" in node.codes and len(node.group.failback.history_s) == counts
     now_s = node.engine.state.unix_s(node.now)

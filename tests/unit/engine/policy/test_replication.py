@@ -11,12 +11,12 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.replicas import Replica
 from hbcore.engine.operator.repetition import find_repetition
 from hbcore.engine.policy import ownership_transfer, replication
-from hbcore.engine.policy.replication import ASK, DONE, OUTDATE_OVERRIDE
 from hbcore.engine.policy.replication_rules import select_promotion_mode
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, AllFail, CheckDef, CheckKind, FenceDevice, StaleData, Timing
 from hbcore.model.effects import OutdateReplica, RunOperation
 from hbcore.model.events import ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
+from hbcore.model.override import OutdateOverride
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
 from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, replicated_config
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -271,21 +271,33 @@ def test_monitor_that_cannot_read_the_role_does_not_restart_the_group(monkeypatc
 # -- Outdating the peer ------------------------------------------------------------------------------------------------
 
 
+def get_outdate(sim: ReplicatedSim, node: int) -> OutdateOverride:
+    override = sim.state(node).overrides.get(OutdateOverride, VOLUME)
+    assert override is not None
+    return override
+
+
+def is_asked(sim: ReplicatedSim, node: int) -> bool:
+    """True if the node has a request to outdate a replica that has not been answered."""
+    override = sim.state(node).overrides.get(OutdateOverride, VOLUME)
+    return override is not None and not override.done
+
+
 @pytest.mark.rule("R3")
 @with_and_without_witness
 def test_writes_resume_only_after_the_peer_has_read_back_that_it_is_outdated(witness: bool) -> None:
     sim = ReplicatedSim(replicated_config(witness=witness))
     sim.world.network.cut_replication()
     sim.drbd(1).disconnect()
-    sim.until(lambda: sim.state(2).overrides.value(OUTDATE_OVERRIDE, VOLUME).startswith(ASK))
+    sim.until(lambda: is_asked(sim, 2))
     token = sim.drbd(1).handlers[0].token
     sim.node(2).send_event(OutdateFinished(VOLUME, token, sim.drbd(2).state))  # it had no effect
     sim.node(2).send_event(OutdateFinished(VOLUME, "ff" + token, ReplicaState(DiskState.OUTDATED)))
-    assert sim.state(2).overrides.value(OUTDATE_OVERRIDE, VOLUME) == ASK + token
+    assert is_asked(sim, 2) and get_outdate(sim, 2).token == token
     sim.node(2).send_event(ReplicaChanged(VOLUME, sim.drbd(2).state))
     sim.until(sim.writers)
     assert sim.drbd(2).disk is DiskState.OUTDATED
-    assert sim.state(1).overrides.value(OUTDATE_OVERRIDE, VOLUME) == DONE + token
+    assert get_outdate(sim, 1).done and get_outdate(sim, 1).token == token
     assert sim.codes(1).count("replica-peer-outdated") == 1 and "fencing-replica" not in sim.codes(1)
 
 
@@ -295,7 +307,7 @@ def test_answer_to_an_earlier_call_does_not_count() -> None:
     sim.outdate_node2()
     sim.world.network.heal()
     sim.until(lambda: sim.group(1).replicas[0].state.is_peer_in_sync)
-    assert sim.state(1).overrides.value(OUTDATE_OVERRIDE, VOLUME).startswith(DONE)
+    assert get_outdate(sim, 1).done
     sim.lose(2)
     sim.run(3)
     assert sim.writers() == [] and sim.group(1).replicas[0].is_handler_waiting
@@ -305,7 +317,7 @@ def test_request_is_void_once_its_author_is_lost() -> None:
     sim = ReplicatedSim(replicated_config())
     sim.world.network.cut_replication()
     sim.drbd(1).disconnect()
-    sim.until(lambda: sim.state(2).overrides.value(OUTDATE_OVERRIDE, VOLUME).startswith(ASK))
+    sim.until(lambda: is_asked(sim, 2))
     sim.node(1).power_off()
     sim.until(lambda: sim.writers() == [2])
     assert "replica-outdated" not in sim.codes(2)

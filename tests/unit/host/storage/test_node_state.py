@@ -19,12 +19,12 @@ from hypothesis import strategies as st
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.effects import StoredGroup, StoredState
-from hbcore.model.override import Override
+from hbcore.model.override import StandbyOverride
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 STORED = StoredState(
     (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, "node1"), StoredGroup("named", 3)),
-    (Override("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
+    (StandbyOverride("node2", version=9, at_s=1_795_000_000, by="root", reason="a reason"),),
     (b"\x02hb\x00\x00\x02",),
     ("192.168.100.2",),
 )

@@ -39,8 +39,9 @@ from hbcore.model.heartbeat import (
     max_groups,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.model.override import Override
+from hbcore.model.override import KINDS, Override, PinOverride, Tombstone
 from tests.support.links.heartbeats import (
+    ALL_OVERRIDES,
     CLUSTER,
     GROUP,
     KEYRING,
@@ -240,22 +241,32 @@ BAD_IPV6_ENCODINGS = [  # invalid or incomplete IPv6 addresses
     "020000000002 00000000 03 0000000000 0a000001 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000000 00000000",
     "020000000002 00000000 03 0000000000 00000000 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000001 00000000",
 ]
+WIRE_PIN = ["pin", "web", ["node1", False, False], 1, 0, 0, "", "", ""]
 BAD_OVERRIDES = [
-    ["role", "node1", "standby", 1, 0, 0, "", ""],
-    ["mode", "node1", "asleep", 1, 0, 0, "", ""],
-    ["run", "web", "standby", 1, 0, 0, "", ""],
-    ["pin", "", "node1", 1, 0, 0, "", ""],
-    ["pin", "web", "no de", 1, 0, 0, "", ""],
-    ["pin", "web", "node1\n", 1, 0, 0, "", ""],
-    ["pin", "w" * 65, "node1", 1, 0, 0, "", ""],
-    ["pin", "web", "node1", -1, 0, 0, "", ""],
-    ["pin", "web", "node1", 1, 253402300800, 0, "", ""],
-    ["pin", "web", "node1", 1, 0, 2**62, "", ""],
-    ["pin", "web", "node1", 1, 0, 0, "a\x00", ""],
-    ["pin", "web", "node1", 1, 0, 0, "", "r" * 121],
-    ["pin", "web", "node1", 1, 0, 0, "", "\x1b]0;hello\x07"],
-    ["pin", "web", "node1", 1, 0, 0, ""],
-    ["pin", "web", "node1", 1, 0, 0, "", "", 0],
+    ["role", "node1", [], *WIRE_PIN[3:]],
+    ["role", "node1", None, *WIRE_PIN[3:]],
+    ["removed", "node1", ["pin"], *WIRE_PIN[3:]],
+    ["mode", "node1", ["asleep"], *WIRE_PIN[3:]],
+    ["off", "node1", [7, "rumor"], *WIRE_PIN[3:]],
+    *(["forced", "node1", [incarnation], *WIRE_PIN[3:]] for incarnation in ("7", True, -1, 2**63)),
+    *(["pin", "web", [node, False, False], *WIRE_PIN[3:]] for node in ("", "no de", "node1\n", "n" * 65, 1)),
+    ["pin", "web", ["node1"], *WIRE_PIN[3:]],
+    *(
+        [*WIRE_PIN[:field], value, *WIRE_PIN[field + 1 :]]
+        for field, value in [
+            (1, ""),
+            (1, "w" * 65),
+            (3, -1),
+            (4, 253402300800),
+            (5, 2**62),
+            (6, "a\x00"),
+            (7, "no de"),
+            (8, "r" * 121),
+            (8, "\x1b]0;hello\x07"),
+        ]
+    ),
+    WIRE_PIN[:-1],
+    [*WIRE_PIN, 0],
 ]
 
 
@@ -280,16 +291,12 @@ BAD_REPORT = [
     *field_cases(0, -1, 7, 255, True, "ONLINE"),
     *field_cases(1, -1, 2**32),
     *field_cases(2, -1, 2**32),
-    *field_cases(10, b"", bytes(7), bytes(12), bytes.fromhex("00000001 00000000")),
+    *field_cases(11, b"", bytes(7), bytes(12), bytes.fromhex("00000001 00000000")),
     *field_cases(3, "x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1),
-    *field_cases(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BAD_FLAGS)),
-    *field_cases(5, b"", bytes(32)),  # the number of groups differs from the number of ping ages
-    *field_cases(6, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, BAD_IPV6_ENCODINGS)),
-    *field_cases(
-        7,
-        [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_OVERRIDES + 1),
-        *([override] for override in BAD_OVERRIDES),
-    ),
+    *field_cases(7, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BAD_FLAGS)),
+    *field_cases(7, b"", bytes(32)),  # the number of groups differs from the number of ping ages
+    *field_cases(8, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, BAD_IPV6_ENCODINGS)),
+    *field_cases(9, [WIRE_PIN] * (MAX_OVERRIDES + 1), *([override] for override in BAD_OVERRIDES)),
 ]
 
 
@@ -308,6 +315,21 @@ def test_out_of_range_field_is_malformed(part: int, field: int, value: object) -
         head[field] = value
     for _ in range(2):  # the second pass checks the cached case
         assert receive(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is RejectReason.MALFORMED
+
+
+def test_override_from_which_the_malformed_ones_are_derived_is_valid() -> None:
+    head = msgspec.msgpack.decode(PAYLOAD)
+    report = msgspec.msgpack.decode(head[8])
+    report[9] = [WIRE_PIN]
+    head[8] = msgspec.msgpack.encode(report)
+    decoded = receive(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION))
+    assert decoded == with_overrides(PinOverride("web", "node1", version=1))
+
+
+def test_every_kind_of_override_survives_a_round_trip() -> None:
+    assert set(map(type, ALL_OVERRIDES)) == {Tombstone, *KINDS.values()}
+    for override in ALL_OVERRIDES:
+        assert receive(encode(with_overrides(override), SHA1)) == with_overrides(override)
 
 
 def test_invalid_utf8_is_malformed() -> None:
@@ -341,7 +363,7 @@ def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
 def test_encoding_an_invalid_override_raises_assertion_error() -> None:
     for override in (
         replace(OVERRIDE, subject="a b"),
-        replace(OVERRIDE, value="asleep"),
+        PinOverride("web", "no de"),
         replace(OVERRIDE, subject="x" * 65),
     ):
         with pytest.raises(AssertionError):
@@ -393,20 +415,16 @@ nonces = st.integers(1, 2**64 - 1)
 printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
 seconds = st.integers(0, 253402300799)
-overrides = st.one_of(
-    st.tuples(st.just("mode"), names, st.sampled_from(["online", "standby", ""])),
-    st.tuples(st.just("run"), names, st.sampled_from(["started", "stopped", ""])),
-    st.tuples(st.just("pin"), names, names | st.just("")),
-).flatmap(
-    lambda fields: st.builds(
-        Override,
-        *map(st.just, fields),
-        u63,
-        seconds,
-        seconds,
-        st.text(printable, max_size=64),
-        st.text(printable, max_size=MAX_REASON),
-    )
+overrides = st.builds(
+    replace,
+    st.sampled_from(ALL_OVERRIDES) | st.builds(PinOverride, names, names),
+    subject=names,
+    version=u63,
+    at_s=seconds,
+    expires_s=seconds,
+    by=st.text(printable, max_size=64),
+    by_node=names | st.just(""),
+    reason=st.text(printable, max_size=MAX_REASON),
 )
 group_reports = st.builds(
     GroupReport,

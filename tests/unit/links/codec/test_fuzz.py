@@ -10,6 +10,7 @@ import random
 from collections import Counter
 from ipaddress import ip_address
 
+import msgspec
 import pytest
 
 from hbcore.links.codec.envelope import RejectReason, decode, encode, sign_payload
@@ -21,6 +22,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.override import KINDS
 from tests.support.links.fuzz import CLUSTER, corrupt_bytes, corrupt_fields, random_heartbeat, unauthenticated_datagram
 
 DATAGRAMS = 100_000
@@ -70,17 +72,13 @@ def in_bounds(heartbeat: Heartbeat) -> bool:
             for interface in report.interfaces
         )
         and all(
-            override.value
-            in {"mode": {"", "online", "standby"}, "run": {"", "started", "stopped"}}.get(
-                override.kind, {override.value}
-            )
-            and override.kind in {"mode", "run", "pin"}
+            override.kind in KINDS.values()
             and 0 < len(override.subject) <= 64
-            and len(override.value) <= 64
+            and all(len(value) <= 64 for value in (override.by_node, *override.content))
             and len(override.by) <= 64
             and len(override.reason) <= 120
-            and "\n" not in override.subject + override.value + override.by + override.reason
-            and "\x1b" not in override.subject + override.value + override.by + override.reason
+            and "\n" not in "".join(map(str, msgspec.structs.astuple(override)))
+            and "\x1b" not in "".join(map(str, msgspec.structs.astuple(override)))
             and 0 <= override.version < 2**63
             and all(0 <= n <= 253402300799 for n in (override.at_s, override.expires_s))
             for override in report.overrides
