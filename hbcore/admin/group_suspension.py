@@ -1,8 +1,8 @@
 """Stop all groups before a shutdown of the whole cluster, and start the same groups afterwards.
 
 The groups are stopped with ordinary stop overrides. These are replicated and stored on every node, so nothing fails
-over while the daemons stop or start one by one, and an interruption loses nothing. Their reason tells them from the
-stops of an operator, which stay in force.
+over while the daemons stop or start one by one, and an interruption loses nothing. Their `procedure` tells them from
+the stops of an operator, which stay in force.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import ApplyResult, DraftResult
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
 from hbcore.config.load import parse_draft
-from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import GroupDef
+from hbcore.model.override import Procedure
 
+SUSPENSION_REASON = "hbctl cluster stop --all"
 ACTIVE_STATES = ("started", "starting", "stopping")
 COMMAND_TIMEOUT_S = 60.0  # for sending the commands for all groups
 START_TIMEOUT_S = 1200.0  # longer than a service's default start timeout
@@ -31,7 +32,7 @@ POLL_INTERVAL_S = 0.2
 
 def list_suspended(status: ClusterStatus) -> list[GroupStatus]:
     """Return the groups that a stop of the whole cluster has stopped."""
-    names = {o.subject for o in status.state_overrides if o.kind == "stopped" and o.reason == SUSPENSION_REASON}
+    names = {o.subject for o in status.state_overrides if o.kind == "stopped" and o.procedure == Procedure.CLUSTER_STOP}
     return [group for group in status.groups if group.name in names]
 
 
@@ -42,7 +43,7 @@ def plan_suspension(context: AdminContext, timeout_s: float) -> ChangePlan:
     if not status.quorum.quorate:  # nothing runs on these nodes, and they accept no commands
         groups = {}
     actions = {
-        name: Action(verb="group-stop", group=name, reason=SUSPENSION_REASON)
+        name: Action(verb="group-stop", group=name, reason=SUSPENSION_REASON, procedure=Procedure.CLUSTER_STOP.value)
         for name, group in groups.items()
         if group.target_state == "started"
     }

@@ -7,7 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.model.override import Override, OverrideKind
+from hbcore.model.override import Override, OverrideKind, Procedure
 from hbcore.model.undo import StateChange
 
 MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
@@ -37,8 +37,6 @@ class CommandVerb(StrEnum):
 
 PREVIEW_ONLY = (CommandVerb.IF_OFF, CommandVerb.SHUTDOWN)
 MAINTENANCE_VERBS = (CommandVerb.MAINTENANCE_ON, CommandVerb.MAINTENANCE_OFF)
-# The reason of the stops that `hbctl cluster start --all` reverts. It is stored on the nodes, so it must not change.
-SUSPENSION_REASON = "hbctl cluster stop --all"
 
 
 class Command(Struct, frozen=True):
@@ -52,6 +50,7 @@ class Command(Struct, frozen=True):
         duration_s: For a command that pins groups, when the pins expire; 0 means never.
         ignore_arp: For FENCE without `device`, the confirmation also overrules ARP and NDP replies for the node.
         restore: For UNDO, the record of the command to undo.
+        procedure: The task of which the command is a part. Its overrides record that.
     """
 
     verb: CommandVerb
@@ -64,6 +63,7 @@ class Command(Struct, frozen=True):
     duration_s: int = 0
     ignore_arp: bool = False
     restore: tuple[StateChange, ...] = ()
+    procedure: Procedure = Procedure.NONE
 
 
 class PlanStep(Struct, frozen=True):

@@ -17,6 +17,15 @@ from msgspec import Meta, Struct
 _Name = Annotated[str, Meta(min_length=1)]
 
 
+class Procedure(StrEnum):
+    """A task of several commands, which has to tell the overrides that it has set from those of an operator."""
+
+    NONE = ""
+    CLUSTER_STOP = "cluster-stop"  # `hbctl cluster stop --all`, whose stops `hbctl cluster start --all` lifts
+    GROUP_TEST = "group-test"
+    MIGRATION = "migration"  # to Pacemaker
+
+
 class _Subject(Struct, frozen=True):
     subject: str  # a class of its own keeps this field positional
 
@@ -32,6 +41,7 @@ class OverrideBase(_Subject, frozen=True, kw_only=True, omit_defaults=True, tag_
         by: Who gave the command that set it, for display.
         by_node: The node that set it without a command; "" otherwise.
         reason: The operator's comment, for display.
+        procedure: The task of which the command was a part.
     """
 
     version: int = 0
@@ -40,6 +50,7 @@ class OverrideBase(_Subject, frozen=True, kw_only=True, omit_defaults=True, tag_
     by: str = ""
     by_node: str = ""
     reason: str = ""
+    procedure: Procedure = Procedure.NONE
 
     @classmethod
     def get_tag(cls) -> str:
@@ -116,7 +127,7 @@ class PinOverride(OverrideBase, frozen=True, tag="pin"):
 
 
 class MovedOverride(OverrideBase, frozen=True, tag="moved"):
-    """The group's latest pin whose move has been completed, with the reason and the expiry of that pin."""
+    """The group's latest pin whose move has been completed, with the reason, procedure and expiry of that pin."""
 
     node: _Name
     pin_version: int

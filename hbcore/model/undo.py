@@ -13,6 +13,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from hbcore.model.heartbeat import MAX_REASON, UNSAFE_CHARS
+from hbcore.model.override import Procedure
 
 MAX_SCORE = 1_000_000  # Pacemaker's INFINITY
 _MAX_UNIX_S = 253402300799  # the end of the year 9999, which is the limit of `datetime`
@@ -47,6 +48,7 @@ class Setting(Struct, frozen=True, array_like=True, omit_defaults=True):
         held: For a location, the group's automatic failback is suspended.
         score: With Pacemaker, the score of a pin or ban.
         promoted: With Pacemaker, the pin, ban or location concerns the promoted role.
+        procedure: With hbcored, the task that has set the override.
     """
 
     value: _Name = ""
@@ -55,6 +57,7 @@ class Setting(Struct, frozen=True, array_like=True, omit_defaults=True):
     held: bool = False
     score: Annotated[int, Meta(ge=-MAX_SCORE, le=MAX_SCORE)] = 0
     promoted: bool = False
+    procedure: Procedure = Procedure.NONE
 
     def at(self, now_s: float) -> Setting:
         """Return this setting, or an unset one if it has expired by the Unix time `now_s`."""

@@ -46,6 +46,7 @@ from hbcore.host.storage.config_versions import VersionStore
 from hbcore.messages.coded_text import add_remedy, coded, get_argument, join_reasons, join_sentences
 from hbcore.model.config import SECOND, ConfigVersion
 from hbcore.model.config_sync import is_ancestor
+from hbcore.model.override import Procedure
 from hbcore.model.undo import Setting, SettingKind, Settings, StateChange
 from hbcore.paths import get_config_dir, get_runtime_dir
 from hbcore.tunnel.protocol import node_socket_path
@@ -169,10 +170,14 @@ class Rollout:
                 settings[SettingKind.HOME, group.name] = Setting(group.home)
         for pin in self.status.location_overrides:
             expires_s = int(datetime.fromisoformat(pin.expires).timestamp()) if pin.expires else 0
-            settings[SettingKind.PIN, pin.group] = Setting(pin.node, expires_s, pin.reason or "")
+            settings[SettingKind.PIN, pin.group] = Setting(
+                pin.node, expires_s, pin.reason or "", procedure=Procedure(pin.procedure)
+            )
         for override in self.status.state_overrides:
             if override.kind == "stopped":
-                settings[SettingKind.STOPPED, override.subject] = Setting(override.kind, reason=override.reason)
+                settings[SettingKind.STOPPED, override.subject] = Setting(
+                    override.kind, reason=override.reason, procedure=Procedure(override.procedure)
+                )
         return settings
 
     def restore_locations(self, changes: Sequence[StateChange], reason: str) -> None:

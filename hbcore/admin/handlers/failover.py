@@ -40,6 +40,7 @@ from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
 from hbcore.host.net import procfs_net
 from hbcore.messages.coded_text import join_sentences
+from hbcore.model.override import Procedure
 from hbcore.pacemaker import snapshot
 from hbcore.pacemaker.cib import meta, primitives
 from hbcore.pacemaker.cib.rules import parse_date
@@ -243,7 +244,14 @@ class FailoverTest:
 
     def _build_move(self, group: str, node: str | None) -> Action:
         reason = f"{PIN_REASON}: {self.context.reason}" if self.context.reason else PIN_REASON
-        return Action(verb="group-move", group=group, node=node, duration_s=PIN_DURATION_S, reason=reason)
+        return Action(
+            verb="group-move",
+            group=group,
+            node=node,
+            duration_s=PIN_DURATION_S,
+            reason=reason,
+            procedure=Procedure.GROUP_TEST.value,
+        )
 
     def _restore(self) -> list[Message]:
         """Return each affected group to its node and its pin. Return a message for each one where that fails."""
@@ -338,7 +346,7 @@ def _list_overrides(status: ClusterStatus, group: str) -> list[LocationOverride]
 def _require_restorable(status: ClusterStatus, group: GroupStatus) -> None:
     """Raise ControlError unless a move to the group's current node would restore its overrides."""
     for override in _list_overrides(status, group.name):
-        if (override.reason or "").startswith(PIN_REASON):
+        if override.procedure == Procedure.GROUP_TEST:
             raise ControlError("group-test-running", group=group.display_name)
         if (override.kind, override.node) != ("pin", group.node):
             raise ControlError("group-test-override", group=group.display_name, node=override.node)

@@ -44,12 +44,13 @@ from hbcore.host.netlink import rtnetlink
 from hbcore.host.services import is_enabled_at_boot
 from hbcore.host.storage import atomic_file, migration_files
 from hbcore.model.config import ClusterConfig
+from hbcore.model.override import Procedure
 from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY, read_property
 from hbcore.pacemaker.status import Observation
 from hbcore.paths import get_agent_state_dir, get_config_dir, get_runtime_dir, get_state_dir
 
 T = TypeVar("T")
-REASON = f"hbctl {BeginMigration.COMMAND}"  # tells the migration's maintenance from an operator's
+REASON = f"hbctl {BeginMigration.COMMAND}"
 SERVICE_UNIT = "hbtui-pacemaker.service"
 WANTS_DIR = Path(components.UNIT_DIR, "multi-user.target.wants")
 RETIRED_DROP_IN = Path(components.UNIT_DIR, f"{service.UNIT_NAME}.d", "retired.conf")
@@ -164,7 +165,8 @@ def _notify_daemon() -> None:
 
 
 def _send(action: Action) -> None:
-    response = local_daemon.call(lambda client: client.execute_action(replace(action, reason=REASON)))
+    marked = replace(action, reason=REASON, procedure=Procedure.MIGRATION.value)
+    response = local_daemon.call(lambda client: client.execute_action(marked))
     if response.plan.refusal is not None:
         raise ControlError.from_message(response.plan.refusal)
 
@@ -300,7 +302,8 @@ def _thaw(context: StepContext) -> list[Message]:
 
 
 def _is_frozen_by_migration(status: ClusterStatus) -> bool:
-    return any(item.kind == "group-maintenance" and item.reason == REASON for item in status.state_overrides)
+    frozen = (item for item in status.state_overrides if item.kind == "group-maintenance")
+    return any(item.procedure == Procedure.MIGRATION for item in frozen)
 
 
 def _forget(context: StepContext) -> None:

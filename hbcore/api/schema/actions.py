@@ -134,6 +134,8 @@ class Action(ApiStruct, frozen=True, kw_only=True):
         also: For "if-off", further nodes that fail at the same time.
         alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.
         undo_id: For "undo", an `ActionPlan.undo_id`.
+        procedure: Set by hbctl if the action is a part of `cluster stop --all`, `group test` or a migration to
+            Pacemaker. With hbcored, the overrides that it sets report this value.
     """
 
     verb: str
@@ -150,6 +152,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     also: list[str] = []
     alarm: str = ""
     undo_id: Annotated[str, msgspec.Meta(max_length=MAX_UNDO_ID_CHARS)] = ""
+    procedure: Literal["", "cluster-stop", "group-test", "migration"] = ""
 
 
 class ActionResponse(ApiStruct, frozen=True, kw_only=True):

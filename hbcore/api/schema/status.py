@@ -543,6 +543,7 @@ class LocationOverride(ApiStruct, frozen=True, kw_only=True):
         at: When it was set, in ISO 8601 format and UTC; "" if unknown.
         expires: When it expires, in ISO 8601 format; null if it lasts until it is cleared.
         reason: The operator's comment, if any.
+        procedure: The `Action.procedure` of the action that set it.
     """
 
     group: str
@@ -552,6 +553,7 @@ class LocationOverride(ApiStruct, frozen=True, kw_only=True):
     at: str
     expires: str | None
     reason: str | None
+    procedure: str = ""
 
 
 class StateOverride(ApiStruct, frozen=True, kw_only=True):
@@ -563,6 +565,7 @@ class StateOverride(ApiStruct, frozen=True, kw_only=True):
         by: The user who set it; "" if unknown.
         at: When it was set, in ISO 8601 format and UTC; "" if unknown.
         reason: The operator's comment, if any.
+        procedure: The `Action.procedure` of the action that set it.
     """
 
     kind: str
@@ -570,6 +573,7 @@ class StateOverride(ApiStruct, frozen=True, kw_only=True):
     by: str = ""
     at: str = ""
     reason: str = ""
+    procedure: str = ""
 
 
 class Acknowledgment(ApiStruct, frozen=True, kw_only=True):

@@ -43,10 +43,9 @@ from hbcore.engine.policy import admission, dependents, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
-from hbcore.model.commands import SUSPENSION_REASON
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
-from hbcore.model.override import StopOverride
+from hbcore.model.override import Procedure, StopOverride
 
 # These only state that a link is silent, not why.
 SLOW_START_NS = 60 * SECOND  # any other start would have timed out by then
@@ -283,7 +282,7 @@ def _add_group_alarms(state: EngineState, group: Group, inputs: StatusInputs, no
     if events := ", ".join(group.hooks.failed):
         alarm("alarm-hook-failed", name, group=display_name, events=events, node=state.node_name)
     stop = state.overrides.get(StopOverride, name)
-    if stop is not None and stop.reason == SUSPENSION_REASON and not group.is_removed:
+    if stop is not None and stop.procedure is Procedure.CLUSTER_STOP and not group.is_removed:
         alarm("alarm-suspended", name, group=display_name)  # after a reboot, nobody expects it to stay down
     if state.is_omitted(name):
         refusal = admission.check_peers(state, {state.config.version}, now_ns)  # of the version that would complete it

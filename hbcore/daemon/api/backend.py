@@ -67,6 +67,7 @@ from hbcore.messages.time_format import format_duration
 from hbcore.model import events
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
+from hbcore.model.override import Procedure
 
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -409,6 +410,7 @@ class DaemonBackend:
             resource=action.resource or "",
             duration_s=action.duration_s,
             ignore_arp=action.ignore_arp,
+            procedure=Procedure(action.procedure),
         )
         try:
             restore = decode_record(action.undo_id).changes if action.undo_id else ()

@@ -548,6 +548,7 @@ def _build_pin(state: EngineState, group: Group) -> LocationOverride | None:
         at=_format_iso_time(override.at_s),
         expires=_format_iso_time(override.expires_s) if override.expires_s else None,
         reason=override.reason or None,
+        procedure=override.procedure.value,
     )
 
 
@@ -567,6 +568,7 @@ def _build_overrides(state: EngineState) -> Iterator[StateOverride]:
                 by=override.author,
                 at=_format_iso_time(override.at_s),
                 reason=override.reason,
+                procedure=override.procedure.value,
             )
 
 

@@ -51,7 +51,14 @@ def get_lasting_pin(overrides: OverrideSet, group: str) -> PinOverride | None:
 
 
 def _restore_pin(moved: MovedOverride) -> PinOverride:
-    return PinOverride(moved.subject, moved.node, version=moved.version, expires_s=moved.expires_s, reason=moved.reason)
+    return PinOverride(
+        moved.subject,
+        moved.node,
+        version=moved.version,
+        expires_s=moved.expires_s,
+        reason=moved.reason,
+        procedure=moved.procedure,
+    )
 
 
 def begin_return(overrides: OverrideSet, group: str, node: str, *, now_s: int, held: bool) -> None:
@@ -67,7 +74,13 @@ def begin_return(overrides: OverrideSet, group: str, node: str, *, now_s: int, h
 def complete_move(overrides: OverrideSet, pin: PinOverride, now_s: int) -> None:
     """Turn a pin into a preference."""
     moved = MovedOverride(
-        pin.subject, pin.node, pin.version, expires_s=pin.expires_s, by_node=pin.node, reason=pin.reason
+        pin.subject,
+        pin.node,
+        pin.version,
+        expires_s=pin.expires_s,
+        by_node=pin.node,
+        reason=pin.reason,
+        procedure=pin.procedure,
     )
     overrides.put(moved, now_s)
 

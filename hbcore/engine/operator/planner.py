@@ -56,7 +56,6 @@ from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import STOPPED_STATES, EngineState, definition_differs
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
-    SUSPENSION_REASON,
     Command,
     CommandPlan,
     CommandVerb,
@@ -77,6 +76,7 @@ from hbcore.model.override import (
     OffProof,
     Override,
     PinOverride,
+    Procedure,
     StandbyOverride,
     StopOverride,
     Tombstone,
@@ -171,9 +171,9 @@ def execute_plan(
 def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:
     """Write a plan's overrides, with the given Unix time, author and reason."""
     for planned in plan.overrides:
-        override = replace(
-            planned, by=by, reason=undo.find_reason(plan.command, planned.kind, planned.subject) or reason
-        )
+        restored = undo.find_restored(plan.command, planned)
+        procedure = restored.procedure or plan.command.procedure
+        override = replace(planned, by=by, reason=restored.reason or reason, procedure=procedure)
         if isinstance(override, PinOverride):
             pins.set_pin(overrides, override, now_s)
         else:
@@ -966,7 +966,7 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
     group = _require_group(state, command)
     if not state.is_wanted(group.name):
         stop = state.overrides.get(StopOverride, group.name)
-        if stop is None or stop.reason != SUSPENSION_REASON:
+        if stop is None or stop.procedure is not Procedure.CLUSTER_STOP:
             raise CommandRefusedError("already-stopped", group=group.name)
         step = PlanStep("override", group.name, state.node_name, "", -1, "plan-stop-kept", (("group", group.name),))
         return CommandPlan(command, (step,), level=1, overrides=(StopOverride(group.name),))

@@ -66,7 +66,7 @@ def read_settings(state: EngineState, locations: Mapping[str, str]) -> dict[Sett
             if override is None or (isinstance(override, MaintenanceOverride) and override.ending):
                 continue
             value = override.node if isinstance(override, (PinOverride, HomeOverride)) else FIXED_VALUES[kind]
-            settings[kind, subject] = Setting(value, override.expires_s, override.reason)
+            settings[kind, subject] = Setting(value, override.expires_s, override.reason, procedure=override.procedure)
     for name in groups:
         if not state.is_wanted(name):
             settings[SettingKind.LOCATION, name] = Setting()
@@ -107,7 +107,7 @@ def list_returns(changes: Sequence[StateChange]) -> tuple[StateChange, ...]:
     return tuple(change for change in changes if change.kind is SettingKind.LOCATION and change.subject not in frozen)
 
 
-def find_reason(command: Command, kind: OverrideKind, subject: str) -> str:
-    """Return the comment that an override had before the command that is being undone, or ""."""
-    changes = (change for change in command.restore if change.subject == subject)
-    return next((change.before.reason for change in changes if OVERRIDE_KINDS.get(change.kind) is kind), "")
+def find_restored(command: Command, override: Override) -> Setting:
+    """Return the setting that `override` restores if the command is an undo, and otherwise an unset one."""
+    changes = (change for change in command.restore if change.subject == override.subject)
+    return next((change.before for change in changes if OVERRIDE_KINDS.get(change.kind) is override.kind), Setting())

@@ -36,7 +36,7 @@ from hbcore.model.heartbeat import (
     Proposal,
     is_valid_name,
 )
-from hbcore.model.override import KINDS, Override, OverrideBase, Tombstone
+from hbcore.model.override import KINDS, Override, OverrideBase, Procedure, Tombstone
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
 MAX_RELEASE_CHARS = 24
@@ -112,6 +112,7 @@ class WireOverride(msgspec.Struct, array_like=True, forbid_unknown_fields=True, 
     by: _Author
     by_node: _Name
     reason: _Reason
+    procedure: Procedure
 
 
 def clamp(value: int, maximum: int) -> int:
@@ -211,6 +212,7 @@ def encode_override(override: Override) -> WireOverride:
         by=sanitize_text(override.by, MAX_NAME),
         by_node=override.by_node,
         reason=sanitize_text(override.reason, MAX_REASON),
+        procedure=override.procedure,
     )
 
 

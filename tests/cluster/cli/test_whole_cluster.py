@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from hbcore.model.commands import SUSPENSION_REASON
 from tests.support.cluster.harness import Cluster, RunResult
 from tests.support.cluster.node_ssh import DIR, build_hbctl_argv, set_up_ssh
 from tests.support.cluster.queries import HBCORED, until, write_file
@@ -106,8 +105,8 @@ def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) 
         assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
 
         # An operator's stop outlasts the suspension that it finds, here that of an interrupted `cluster stop --all`.
-        assert c.hbctl("node1", "group", "stop", APP, "--reason", SUSPENSION_REASON).code == 0
-        assert "alarm-suspended" in c.hbctl("node1", "health", "--json").out
+        assert c.call_api("node1", "act", verb="group-stop", group=APP, procedure="cluster-stop")["accepted"]
+        until(lambda: "alarm-suspended" in c.hbctl("node2", "health", "--json").out)
         assert read_reply(c.hbctl("node2", "group", "stop", APP, "--json"))["changed"]
         assert not read_reply(hbctl("cluster", "start", "--all", "--json"))["changed"]
         assert take_calls(c, nodes) == ["stop app node2"]

@@ -40,6 +40,7 @@ from hbcore.model.override import (
     OutdateOverride,
     Override,
     PinOverride,
+    Procedure,
     RestartOverride,
     RestartStage,
     StandbyOverride,
@@ -71,7 +72,7 @@ SAMPLE_HEARTBEAT = Heartbeat(
 OVERRIDE = StandbyOverride("node1", version=4, at_s=1_753_000_000, by="anna", reason="kernel update")
 ALL_OVERRIDES: tuple[Override, ...] = (  # one of each record type
     StandbyOverride("node1", version=1, at_s=1_753_000_000, expires_s=1_753_003_600, by="anna", reason="kernel update"),
-    StopOverride("web", version=2),
+    StopOverride("web", version=2, procedure=Procedure.CLUSTER_STOP),
     PinOverride("web", "node2", temporary=True, version=3),
     CleanupOverride("web", confirms_stop=True, version=4),
     OffOverride("node3", 77, OffProof.DEVICE, version=5, by_node="node1"),

@@ -11,6 +11,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import pins, planner
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.events import Actor, CommandReceived
+from hbcore.model.override import Procedure
 from hbcore.model.undo import Setting, SettingKind, StateChange
 from tests.support.engine.plan_states import A, B, parse_command, running_groups, two_groups
 from tests.support.engine.two_nodes import TwoNodeSim
@@ -188,3 +189,13 @@ def test_undo_does_not_put_an_unreachable_node_in_standby() -> None:
     sim.world.machines[1].power_off()
     sim.run(2)
     assert plan_on(sim, 0, undo).refused == "no-two-way-heartbeat"
+
+
+def test_undo_of_a_start_restores_a_suspension_that_an_operator_can_make_permanent() -> None:
+    sim = two_groups()
+    stop = Command(CommandVerb.STOP, group="web")
+    execute(sim, replace(stop, procedure=Procedure.CLUSTER_STOP))
+    execute(sim, execute(sim, Command(CommandVerb.START, group="web")))
+    assert [step.code for step in plan_on(sim, 1, stop).steps] == ["plan-stop-kept"]
+    execute(sim, stop, 1)
+    assert plan_on(sim, 0, stop).refused == "already-stopped"

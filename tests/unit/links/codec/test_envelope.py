@@ -241,7 +241,7 @@ BAD_IPV6_ENCODINGS = [  # invalid or incomplete IPv6 addresses
     "020000000002 00000000 03 0000000000 0a000001 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000000 00000000",
     "020000000002 00000000 03 0000000000 00000000 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000001 00000000",
 ]
-WIRE_PIN = ["pin", "web", ["node1", False, False], 1, 0, 0, "", "", ""]
+WIRE_PIN = ["pin", "web", ["node1", False, False], 1, 0, 0, "", "", "", ""]
 BAD_OVERRIDES = [
     ["role", "node1", [], *WIRE_PIN[3:]],
     ["role", "node1", None, *WIRE_PIN[3:]],
@@ -261,6 +261,7 @@ BAD_OVERRIDES = [
             (5, 2**62),
             (6, "a\x00"),
             (7, "no de"),
+            (9, "backup"),
             (8, "r" * 121),
             (8, "\x1b]0;hello\x07"),
         ]
