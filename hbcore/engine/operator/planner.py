@@ -813,14 +813,15 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     location = locate_group(state, group, now_ns)
     if _awaits_approval(state, group, now_ns):
         return _plan_failover(state, command, [group], _choose_failover_node(state, group, now_ns), now_ns)
+    lifted_stop = Tombstone.of(StopOverride, group.name)
     if (code := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
         waiting = PlanStep("blocked", group.name, code=code)  # lifting a stop approves no failover
-        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(lifted_stop,))
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
             raise CommandRefusedError("start-no-healthy-node", group=group.name)
         waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
-        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(lifted_stop,))
     if obstacle := eligibility.find_replica_obstacle(state, group, now_ns):
         raise CommandRefusedError("start-no-replica", group=group.name, node=obstacle[1], reason=obstacle[0])
     blocker = "" if state.is_enabled(group.name) else replication.find_local_blocker(state, group, now_ns)
@@ -829,13 +830,11 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     ):
         # The stop is still lifted, because `hbctl drbd promote` does not start a stopped group.
         waiting = PlanStep("blocked", group.name, state.node_name, code=blocker)
-        return CommandPlan(command, (waiting,), level=1, overrides=(Tombstone.of(StopOverride, group.name),))
+        return CommandPlan(command, (waiting,), level=1, overrides=(lifted_stop,))
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = _build_start_step(
-        state, group, _forecast_writes(state, command, now_ns, Tombstone.of(StopOverride, group.name)), now_ns
-    )
+    step = _build_start_step(state, group, _forecast_writes(state, command, now_ns, lifted_stop), now_ns)
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if step.kind == "blocked":
         expected = ()
@@ -849,7 +848,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         command,
         (step,),
         level=1,
-        overrides=(Tombstone.of(StopOverride, group.name),),
+        overrides=(lifted_stop,),
         expected=expected,
     )
 
