@@ -77,7 +77,7 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     _unpin_from_removed_node(state, group, now_ns)
     interruption.observe(state, group, now_ns)
     _evaluate_phase(state, group, now_ns)
-    if group.primaries and dependents.must_stop(state, group):
+    if dependents.must_stop(state, group):
         _stop_before_primary(state, group, now_ns)
     _share_failed_stop(state, group, now_ns)
     _update_fault(state, group, now_ns)
@@ -169,7 +169,7 @@ def _follow_configuration(state: EngineState, group: Group, policy: OwnershipPol
 def _conclude_transitions(state: EngineState, group: Group, now_ns: int) -> None:
     """End the backoff, start, move or stop that has completed or run out of time, so that the policy sees that."""
     group.lifecycle.expire_failure(now_ns, restarts_timeout=influence.must_keep_failure(state, group, now_ns))
-    if group.ownership.declined_start and state.running_node(group.name, now_ns):
+    if state.running_node(group.name, now_ns):
         group.ownership.declined_start = False
     group.lifecycle.conclude_long_starts(now_ns)
     _conclude_move(state, group, now_ns)
@@ -538,8 +538,7 @@ def _stays_with_primary(state: EngineState, group: Group, now_ns: int) -> bool:
 
 def _unpin_from_removed_node(state: EngineState, group: Group, now_ns: int) -> None:
     """Remove a pin whose node is no longer a member. It would move the group if a node of that name ever joined."""
-    node = state.pinned_node(group.name)
-    if node and node not in state.config.nodes:
+    if state.pinned_node(group.name) not in state.config.nodes:
         state.withdraw_override(PinOverride, group.name, now_ns)
 
 
