@@ -21,6 +21,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion, GroupD
 from hbcore.model.effects import (
     Effect,
     GroupRecord,
+    LogEvent,
     PersistState,
     PublishReport,
     RunOperation,
@@ -97,7 +98,8 @@ class ScriptedCluster:
 
     Attributes:
         running: The names of the resources that run on this node.
-        hanging: The kinds of resource operation that never end.
+        hanging: The kinds of resource operation that do not end until `finish_operations`.
+        outcomes: By (operation, resource name), an outcome that replaces the operation and its effect.
         disk_hangs: State writes never end.
         ping_answers: The ping node replies to this node.
         effects: All effects since the daemon started.
@@ -110,13 +112,16 @@ class ScriptedCluster:
         self.peers = {peer: ScriptedPeer(config) for peer in config.peers_of(name)}
         self.running: set[str] = set()
         self.hanging: set[str] = set()
+        self.outcomes: dict[tuple[str, str], OperationOutcome] = {}
         self.disk_hangs = False
         self.ping_answers = True
         self.effects: list[Effect] = []
         self.stored = StoredState()
         self._records: dict[str, GroupRecord] = {}
         self._probes: list[tuple[int, SendProbe]] = []
+        self._hung: list[RunOperation] = []
         self._pulse_started_ns = START_NS
+        self._last_report = NodeReport(NodeMode.JOINING, 0, (), ())
         self._seq = 0
         self.engine = Engine(config, name, self.stored, self.now, incarnation=INCARNATION)
 
@@ -133,19 +138,26 @@ class ScriptedCluster:
     @property
     def published(self) -> GroupReport:
         """The group's entry in this node's heartbeats."""
-        return self._last_report().groups[-1]
+        return self._last_report.groups[-1]
 
     @property
     def obstacle(self) -> str:
         """What the status shows as the reason why the group does not start here."""
         return controller.find_obstacle(self.engine.state, self.group, self.now)
 
+    @property
+    def codes(self) -> list[str]:
+        """The codes of the events that have been logged."""
+        return [effect.code for effect in self.effects if isinstance(effect, LogEvent)]
+
+    def resources_run(self, operation: str) -> list[str]:
+        """Return the resources for which the engine has requested this operation, in order."""
+        runs = (effect for effect in self.effects if isinstance(effect, RunOperation))
+        return [run.resource.name for run in runs if run.operation == operation]
+
     def blocker(self, node: str = "") -> str:
         """Return why the group cannot run on `node`, by default this one."""
         return eligibility.find_blocker(self.engine.state, node or self.name, self.group, self.now)
-
-    def _last_report(self) -> NodeReport:
-        return next(effect.report for effect in reversed(self.effects) if isinstance(effect, PublishReport))
 
     # -- Scripting the peers -------------------------------------------------------------------------------------------
 
@@ -183,6 +195,7 @@ class ScriptedCluster:
             self._pulse_started_ns = self.now
         self.effects = []
         self._probes = []
+        self._hung = []
         self.engine = Engine(
             self.config,
             self.name,
@@ -231,6 +244,13 @@ class ScriptedCluster:
             self._probes = []
             self.step(*events)
 
+    def finish_operations(self) -> None:
+        """End the operations that hang, and let later ones end at once."""
+        self.hanging.clear()
+        results = [OperationFinished(run.op, self._run_operation(run), "", MS) for run in self._hung]
+        self._hung = []
+        self.step(*results)
+
     def pause(self, seconds: int) -> None:
         """Let the time pass without a step, as if the machine had been suspended."""
         self.now += seconds * SECOND
@@ -244,6 +264,8 @@ class ScriptedCluster:
             match effect:
                 case RunOperation() if effect.operation not in self.hanging:
                     results.append(OperationFinished(effect.op, self._run_operation(effect), "", MS))
+                case RunOperation():
+                    self._hung.append(effect)
                 case PersistState() if not self.disk_hangs:
                     self.stored = effect.stored
                     results.append(StatePersisted(effect.seq))
@@ -251,6 +273,8 @@ class ScriptedCluster:
                     self._records[record.definition.name] = record
                 case WriteRecord(record):
                     self._records.pop(record.definition.name, None)
+                case PublishReport():
+                    self._last_report = effect.report
                 case SendProbe():
                     self._probes.append((self.now, effect))
         if results:
@@ -281,7 +305,7 @@ class ScriptedCluster:
             for name, peer in self.engine.state.peers.items()
             if peer.heard_ns
         }
-        return PulseSnapshot(self._last_report(), self.now, peers=peers)
+        return PulseSnapshot(self._last_report, self.now, peers=peers)
 
     def _report_group(self, node: str, definition: GroupDef) -> GroupReport:
         peer = self.peers[node]
@@ -312,6 +336,8 @@ class ScriptedCluster:
 
     def _run_operation(self, run: RunOperation) -> OperationOutcome:
         name = run.resource.name
+        if (run.operation, name) in self.outcomes:
+            return self.outcomes[run.operation, name]
         if run.operation == "status":
             return OperationOutcome.RUNNING if name in self.running else OperationOutcome.STOPPED
         if run.operation == "start":
