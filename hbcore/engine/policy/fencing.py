@@ -66,7 +66,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
     # An attempt must also be concluded if its device has been removed meanwhile.
     announced = [name for name, peer in state.peers.items() if peer.fence_attempt.announced and name not in fenceable]
     for name in (*fenceable, *announced):
-        if state.is_being_fenced(name) and _is_attempt_over(state, name, now_ns):
+        if _is_attempt_over(state, name, now_ns):
             state.withdraw_override(FencingOverride, name, now_ns)
         peer = state.peers.get(name)
         if peer is None:
@@ -110,7 +110,7 @@ def _get_fencer(state: EngineState, target: str) -> str:
 
 
 def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
-    """True if the node that announced that it is fencing `target` has finished, or can no longer act."""
+    """True unless a node has announced that it is fencing `target`, has not finished, and can still act."""
     fencer_name = _get_fencer(state, target)
     if fencer_name != state.node_name or target not in state.peers:
         fencer = state.peers.get(fencer_name)
@@ -178,10 +178,11 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
     A relayed departure is revoked too.
     """
     for peer in state.peers.values():
-        if state.overrides.get(IgnoreArpOverride, peer.name) and peer.two_way_for_ns(now_ns) >= IN_FLIGHT_GRACE_NS:
-            state.withdraw_override(IgnoreArpOverride, peer.name, now_ns)
+        if peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
+            continue
+        state.withdraw_override(IgnoreArpOverride, peer.name, now_ns)
         override = state.overrides.get(OffOverride, peer.name) if state.uses_majority else None
-        if override is None or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
+        if override is None:
             continue
         if off.is_replicated(state, peer):
             state.log.append(
