@@ -6,6 +6,7 @@ for each heartbeat interval. There is no pulse process: the test delivers `Elect
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +21,7 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion, GroupDef, Resource, Timing
 from hbcore.model.effects import (
     Effect,
+    FenceNode,
     GroupRecord,
     LogEvent,
     PersistState,
@@ -34,6 +36,7 @@ from hbcore.model.events import (
     CommandReceived,
     ElectionWon,
     Event,
+    FenceFinished,
     GroupEnvironment,
     HeartbeatReceived,
     InterfacesRead,
@@ -41,12 +44,14 @@ from hbcore.model.events import (
     OperationOutcome,
     PingReplied,
     ProbeFinished,
+    ProbeReply,
     ReceiveQueueDrained,
     StatePersisted,
     WallClockRead,
 )
 from hbcore.model.heartbeat import (
     Connectivity,
+    Echo,
     GroupReport,
     GroupRunState,
     Heartbeat,
@@ -57,13 +62,14 @@ from hbcore.model.heartbeat import (
     OwnershipState,
     compute_group_id,
 )
+from hbcore.model.override import Override
 from hbcore.model.pulse_snapshot import PeerSnapshot, PulseSnapshot
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster
 
 START_NS = 1000 * SECOND
 HEARTBEAT_MS = 100
-INCARNATION = 5  # of every node
+INCARNATION = 5  # of every node, unless a test changes it
 TIMING = Timing(grace_ns=SECOND, initdead_ns=SECOND)  # the deadtime is 500 ms, and a lease lasts 300 ms
 WEB = replace(build_cluster(3), timing=TIMING)
 DATABASE = replace(build_cluster(3, exclusive_groups=1), timing=TIMING)
@@ -79,6 +85,11 @@ class ScriptedPeer:
         config: The configuration that it has loaded.
         changes: By group name, the fields of its `GroupReport` that differ from those of a ready, stopped group.
         is_silent: It sends nothing.
+        deaf_to: The nodes whose heartbeats it does not receive.
+        answers_for: The IP addresses for which its host answers probes.
+        departures: See `NodeReport.departures`.
+        overrides: The overrides that it sends.
+        heard_ns: When it last heard each other node.
         has_same_overrides: It reports the overrides of the engine under test, as soon as that has them.
     """
 
@@ -86,6 +97,12 @@ class ScriptedPeer:
     changes: dict[str, dict[str, Any]] = field(default_factory=dict)
     mode: NodeMode = NodeMode.ONLINE
     is_silent: bool = False
+    deaf_to: set[str] = field(default_factory=set)
+    answers_for: set[str] = field(default_factory=set)
+    incarnation: int = INCARNATION
+    departures: int = 0
+    overrides: tuple[Override, ...] = ()
+    heard_ns: dict[str, int] = field(default_factory=dict)
     has_same_overrides: bool = True
 
     def load(self, config: ClusterConfig) -> None:
@@ -97,6 +114,7 @@ class ScriptedCluster:
     """The engine of the node `name`, and its environment. Unless a group is named, the methods concern the last one.
 
     Attributes:
+        interval_ms: The time between the heartbeats that `run` delivers.
         running: The names of the resources that run on this node.
         hanging: The kinds of resource operation that do not end until `finish_operations`.
         outcomes: By (operation, resource name), an outcome that replaces the operation and its effect.
@@ -105,8 +123,9 @@ class ScriptedCluster:
         effects: All effects since the daemon started.
     """
 
-    def __init__(self, config: ClusterConfig, name: str = "node1") -> None:
+    def __init__(self, config: ClusterConfig, name: str = "node1", interval_ms: int = HEARTBEAT_MS) -> None:
         self.config = config
+        self.interval_ms = interval_ms
         self.name = name
         self.now = START_NS
         self.peers = {peer: ScriptedPeer(config) for peer in config.peers_of(name)}
@@ -155,6 +174,11 @@ class ScriptedCluster:
         runs = (effect for effect in self.effects if isinstance(effect, RunOperation))
         return [run.resource.name for run in runs if run.operation == operation]
 
+    @property
+    def fenced(self) -> list[str]:
+        """The target of each fence request."""
+        return [effect.node for effect in self.effects if isinstance(effect, FenceNode)]
+
     def blocker(self, node: str = "") -> str:
         """Return why the group cannot run on `node`, by default this one."""
         return eligibility.find_blocker(self.engine.state, node or self.name, self.group, self.now)
@@ -178,6 +202,16 @@ class ScriptedCluster:
         """Stop the heartbeats of `nodes`, by default of all peers."""
         for node in nodes or self.peers:
             self.peers[node].is_silent = True
+
+    def leave(self, node: str) -> None:
+        """Let a peer that runs nothing announce a clean shutdown."""
+        self.peers[node].mode = NodeMode.BYE
+        self.run(self.interval_ms)
+        self.silence(node)
+
+    def share_overrides(self, sender: ScriptedCluster) -> None:
+        """Let a peer send the overrides of `sender`, which is that peer's engine in the same situation."""
+        self.peers[sender.name].overrides = sender.engine.state.overrides.all()
 
     # -- Driving the engine --------------------------------------------------------------------------------------------
 
@@ -209,6 +243,12 @@ class ScriptedCluster:
         )
         self.start(*events)
 
+    def reboot(self, *events: Event, running: Iterable[str] = ()) -> None:
+        """Reset this node, which keeps only its stored state. The resources in `running` start at boot."""
+        self.running = set(running)
+        self._records.clear()
+        self.restart(*events, keeps_pulse=False)
+
     def load(self, config: ClusterConfig) -> None:
         """Switch this node to `config` as the next version."""
         self.config = replace(config, version=ConfigVersion(self.config.version.number + 1))
@@ -220,9 +260,9 @@ class ScriptedCluster:
         """Deliver the host's interfaces, with these changes to the group's `GroupEnvironment`."""
         self.step(self._read_interfaces(**changes))
 
-    def command(self, verb: CommandVerb, node: str = "", group: str = "") -> None:
+    def command(self, verb: CommandVerb, node: str = "", group: str = "", **options: Any) -> None:
         """Run an operator's command, which must be accepted."""
-        plan = self.engine.plan(self.now, Command(verb, node, group))
+        plan = self.engine.plan(self.now, Command(verb, node, group, **options))
         assert plan.refused == ""
         self._seq += 1
         self.step(CommandReceived(self._seq, plan, Actor(0, name="root")))
@@ -230,17 +270,17 @@ class ScriptedCluster:
     def win(self, group: str = "") -> None:
         """Let all peers vote for this node, and pulse count their votes."""
         self.report(group=group, vote=self.name)
-        self.run(HEARTBEAT_MS)
+        self.run(self.interval_ms)
         self.step(ElectionWon(compute_group_id(group or self.group.name), self.now))
 
     def run(self, ms: int) -> None:
-        """Advance the time by whole heartbeat intervals. Address probes end after one, without a reply."""
-        for _ in range(ms // HEARTBEAT_MS):
-            self.now += HEARTBEAT_MS * MS
+        """Advance the time by whole heartbeat intervals. Address probes end after one."""
+        for _ in range(ms // self.interval_ms):
+            self.now += self.interval_ms * MS
             events: list[Event] = [ReceiveQueueDrained(self.now)]
             events += [self.heartbeat(name) for name, peer in self.peers.items() if not peer.is_silent]
             events += [PingReplied(ping, self.now - MS, self.now) for ping in self.config.pings if self.ping_answers]
-            events += [ProbeFinished(probe.probe, sent_ns, self.now) for sent_ns, probe in self._probes]
+            events += [self._finish_probe(probe, sent_ns) for sent_ns, probe in self._probes]
             self._probes = []
             self.step(*events)
 
@@ -250,6 +290,11 @@ class ScriptedCluster:
         results = [OperationFinished(run.op, self._run_operation(run), "", MS) for run in self._hung]
         self._hung = []
         self.step(*results)
+
+    def finish_fence(self, error: str = "") -> None:
+        """Answer the latest fence request."""
+        request = next(effect for effect in reversed(self.effects) if isinstance(effect, FenceNode))
+        self.step(FenceFinished(request.node, request.incarnation, error))
 
     def pause(self, seconds: int) -> None:
         """Let the time pass without a step, as if the machine had been suspended."""
@@ -291,16 +336,40 @@ class ScriptedCluster:
             groups,
             (self._interface(node),),
             overrides_digest=digest if peer.has_same_overrides else digest + 1,
+            overrides=peer.overrides,
             config_version=peer.config.version,
+            fence_delay_ms=peer.config.timing.fence_delay_ns // MS,
+            departures=peer.departures,
         )
         self._seq += 1
-        header = HeartbeatHeader(self.config.cluster_id, self.config.nodes.index(node), INCARNATION, 0, self._seq, 9)
-        return HeartbeatReceived(DEVICE, self.now, Heartbeat(header, report, (10,) * len(groups)), self.now - MS)
+        index = self.config.nodes.index(node)
+        header = HeartbeatHeader(self.config.cluster_id, index, peer.incarnation, 0, self._seq, 9, self._echo(node))
+        heartbeat = Heartbeat(header, report, (10,) * len(groups))
+        return HeartbeatReceived(DEVICE, self.now, heartbeat, peer.heard_ns.get(self.name, 0))
+
+    def _echo(self, node: str) -> tuple[Echo, ...]:
+        """Let `node` hear the other nodes, and return its acknowledgments."""
+        peer = self.peers[node]
+        senders = {self.name, *(name for name, other in self.peers.items() if not other.is_silent)}
+        for sender in senders - {node} - peer.deaf_to:
+            peer.heard_ns[sender] = self.now - MS
+        return tuple(
+            Echo(self.config.nodes.index(sender), 9, self._seq, (self.now - heard_ns) // 1000)
+            for sender, heard_ns in sorted(peer.heard_ns.items())
+        )
+
+    def _finish_probe(self, probe: SendProbe, sent_ns: int) -> ProbeFinished:
+        replies = tuple(
+            ProbeReply(ip, self._interface(name).mac, True)
+            for name, peer in self.peers.items()
+            for ip in sorted(peer.answers_for)
+        )
+        return ProbeFinished(probe.probe, sent_ns, self.now, replies)
 
     def _snapshot_pulse(self) -> PulseSnapshot:
         peers = {
             self.config.nodes.index(name): PeerSnapshot(
-                INCARNATION, peer.report, peer.heard_ns, peer.heard_since_ns, peer.report_as_of_ns
+                peer.incarnation, peer.report, peer.heard_ns, peer.heard_since_ns, peer.report_as_of_ns
             )
             for name, peer in self.engine.state.peers.items()
             if peer.heard_ns

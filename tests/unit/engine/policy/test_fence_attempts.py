@@ -10,15 +10,15 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import CancelFence, FenceNode
 from hbcore.model.heartbeat import GroupRunState
-from tests.support.engine.scripted_peers import (
-    DEADTIME_S,
-    GRACE_S,
-    INITDEAD_S,
-    ScriptedCluster,
+from tests.support.engine.fenced_cluster import (
+    DEADTIME_MS,
+    GRACE_MS,
+    INITDEAD_MS,
+    UNTRUSTING_PAIR,
     build_fenced_cluster,
-    build_untrusting_pair,
     settle,
 )
+from tests.support.engine.scripted_cluster import ScriptedCluster
 
 PAIR = build_fenced_cluster(2)
 THREE = build_fenced_cluster(3)
@@ -28,8 +28,8 @@ FIVE = build_fenced_cluster(5)
 def start_fencing(config: ClusterConfig = THREE) -> ScriptedCluster:
     """Return node2, which has just asked for the silent owner to be fenced."""
     cluster = settle(config, "node2")
-    cluster.lose("node1")
-    cluster.run(GRACE_S)
+    cluster.silence("node1")
+    cluster.run(GRACE_MS)
     assert cluster.fenced == ["node1"]
     return cluster
 
@@ -42,49 +42,49 @@ def start_manual_fencing(config: ClusterConfig) -> ScriptedCluster:
 
 
 def is_confirmed_off(cluster: ScriptedCluster) -> bool:
-    return off.find_confirmation(cluster.state, cluster.state.peers["node1"]) is not None
+    return off.find_confirmation(cluster.engine.state, cluster.engine.state.peers["node1"]) is not None
 
 
 def test_failed_attempt_is_not_repeated_at_once() -> None:
     cluster = start_fencing()
     cluster.finish_fence("no route")
-    cluster.run(2)
+    cluster.run(2000)
     assert cluster.fenced == ["node1"]
 
 
 def test_power_query_of_an_unheard_peer_is_not_repeated_at_once() -> None:
-    cluster = settle(build_untrusting_pair(), "node2")
-    cluster.lose("node1")
+    cluster = settle(UNTRUSTING_PAIR, "node2")
+    cluster.silence("node1")
     cluster.reboot()
-    cluster.run(INITDEAD_S + 1)
+    cluster.run(INITDEAD_MS + 1000)
     cluster.finish_fence("powered on")
-    cluster.run(2)
-    assert [request.status_only for request in cluster.list_effects(FenceNode)] == [True]
+    cluster.run(2000)
+    assert [effect.status_only for effect in cluster.effects if isinstance(effect, FenceNode)] == [True]
 
 
 @pytest.mark.parametrize(("error", "code"), [("canceled", "fence-canceled"), ("", "fenced")], ids=["in time", "late"])
 def test_attempt_is_canceled_once_when_the_node_returns(error: str, code: str) -> None:
     cluster = start_fencing()
-    cluster.run(1)
-    assert not cluster.list_effects(CancelFence)
+    cluster.run(1000)
+    assert CancelFence("node1") not in cluster.effects
     cluster.peers["node1"].is_silent = False
-    cluster.run(2)
-    assert cluster.list_effects(CancelFence) == [CancelFence("node1")]
+    cluster.run(2000)
+    assert cluster.effects.count(CancelFence("node1")) == 1
     cluster.finish_fence(error)
     assert cluster.codes[-1] == code
 
 
 def test_node_that_is_fenced_for_a_failed_stop_stays_announced_until_it_is_lost() -> None:
     cluster = settle(THREE, "node2")
-    cluster.peers["node1"].report(state=GroupRunState.BLOCKED)
-    cluster.run(2)
-    assert cluster.state.is_being_fenced("node1")
-    cluster.lose("node1")
+    cluster.report("node1", state=GroupRunState.BLOCKED)
+    cluster.run(2000)
+    assert cluster.engine.state.is_being_fenced("node1")
+    cluster.silence("node1")
     cluster.finish_fence()
-    cluster.run(DEADTIME_S - 1)
-    assert cluster.state.is_being_fenced("node1")
-    cluster.run(2)
-    assert not cluster.state.is_being_fenced("node1")
+    cluster.run(DEADTIME_MS - 1000)
+    assert cluster.engine.state.is_being_fenced("node1")
+    cluster.run(2000)
+    assert not cluster.engine.state.is_being_fenced("node1")
     assert is_confirmed_off(cluster)
     assert cluster.fenced == ["node1"]
 
@@ -96,9 +96,9 @@ def test_heartbeat_after_the_result_voids_it(config: ClusterConfig, is_heard_lat
     cluster.command(CommandVerb.FENCE, "node1", device=True)
     cluster.finish_fence()
     if is_heard_later:
-        cluster.run(1)
-    cluster.lose("node1")
-    cluster.run(DEADTIME_S)
+        cluster.run(1000)
+    cluster.silence("node1")
+    cluster.run(DEADTIME_MS)
     assert is_confirmed_off(cluster) is not is_heard_later
 
 
@@ -106,10 +106,10 @@ def test_result_does_not_cover_a_peer_that_has_restarted_during_the_attempt() ->
     cluster = settle(PAIR, "node2")
     cluster.command(CommandVerb.FENCE, "node1", device=True)
     cluster.peers["node1"].incarnation += 1
-    cluster.run(1)
-    cluster.lose("node1")
+    cluster.run(1000)
+    cluster.silence("node1")
     cluster.finish_fence()
-    cluster.run(DEADTIME_S)
+    cluster.run(DEADTIME_MS)
     assert not is_confirmed_off(cluster)
 
 
@@ -118,23 +118,23 @@ def test_node_waits_for_another_fencer_as_long_as_that_is_in_contact(ending: str
     """The devices' timeout has passed since this daemon started, which ends only an attempt of its predecessor."""
     devices = tuple(replace(device, timeout_ns=SECOND) for device in FIVE.fencing)
     cluster = settle(replace(FIVE, fencing=devices), "node2")
-    cluster.lose("node1")
-    cluster.receive_overrides(start_manual_fencing(FIVE))
-    cluster.run(GRACE_S + 1)
+    cluster.silence("node1")
+    cluster.share_overrides(start_manual_fencing(FIVE))
+    cluster.run(GRACE_MS + 1000)
     assert cluster.fenced == []
-    assert cluster.state.is_being_fenced("node1")
+    assert cluster.engine.state.is_being_fenced("node1")
     if ending == "loss":
-        cluster.lose("node3")
+        cluster.silence("node3")
     else:
         cluster.leave("node3")
-    cluster.run(DEADTIME_S)
+    cluster.run(DEADTIME_MS)
     assert cluster.fenced == ["node1"]
 
 
 def test_announcement_ends_when_its_fencer_leaves() -> None:
     cluster = settle(THREE, "node2")
-    cluster.receive_overrides(start_manual_fencing(THREE))
-    cluster.run(1)
-    assert cluster.state.is_being_fenced("node1")
+    cluster.share_overrides(start_manual_fencing(THREE))
+    cluster.run(1000)
+    assert cluster.engine.state.is_being_fenced("node1")
     cluster.leave("node3")
-    assert not cluster.state.is_being_fenced("node1")
+    assert not cluster.engine.state.is_being_fenced("node1")
