@@ -10,6 +10,7 @@ from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import CancelFence, FenceNode
 from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.override import FencingOverride, Tombstone
 from tests.support.engine.fenced_cluster import (
     DEADTIME_MS,
     GRACE_MS,
@@ -138,3 +139,10 @@ def test_announcement_ends_when_its_fencer_leaves() -> None:
     assert cluster.engine.state.is_being_fenced("node1")
     cluster.leave("node3")
     assert not cluster.engine.state.is_being_fenced("node1")
+
+
+def test_invalid_announcement_that_this_node_fences_itself_is_withdrawn() -> None:
+    cluster = settle(THREE, "node2")
+    cluster.peers["node3"].overrides = (FencingOverride("node2", "node2", version=1, by_node="node3"),)
+    cluster.run(1000)
+    assert isinstance(cluster.engine.state.overrides.get_entry(FencingOverride, "node2"), Tombstone)
