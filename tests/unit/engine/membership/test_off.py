@@ -42,10 +42,12 @@ def confirm_owner_off(config: ClusterConfig = THREE) -> ScriptedCluster:
 # -- Confirmations -----------------------------------------------------------------------------------------------------
 
 
-def test_confirmation_by_an_operator_is_not_that_of_a_device() -> None:
+def test_confirmation_by_an_operator_is_neither_a_fence_nor_a_departure() -> None:
     cluster = confirm_owner_off()
     assert permits_takeover(cluster)
-    assert not off.is_fenced_by_device(cluster.engine.state, cluster.engine.state.peers["node1"])
+    state = cluster.engine.state
+    assert not off.is_fenced_by_device(state, state.peers["node1"])
+    assert not off.is_departure_relayed(state, state.peers["node1"])
 
 
 def test_replies_for_a_node_are_ignored_while_it_stays_silent() -> None:
