@@ -276,7 +276,7 @@ def _decide_as_non_owner(
         return Yield(state.peer.name)
     if _is_obstructing_peer(state, group, inputs, now_ns):
         return Lose(OwnershipLoss.ONE_WAY_CLAIM)
-    if not _find_claim_obstacle(state, group, inputs, row, now_ns):
+    if row.action is TableAction.CLAIM and not _find_claim_obstacle(state, group, inputs, row, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)

@@ -131,7 +131,7 @@ def test_every_row_is_reached_by_a_case() -> None:
 
 
 def test_only_rows_that_claim_have_no_obstacle() -> None:
-    """The policy claims the group whenever it finds no obstacle."""
+    """A node that does not claim the group must be able to say why."""
     for row in NON_OWNER_ROWS:
         assert (not row.obstacle) is (row.action is TableAction.CLAIM), row.name
 
