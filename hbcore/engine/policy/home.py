@@ -125,7 +125,8 @@ def update(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if not state.has_compared_homes:
         _decline_inherited_homes(state, now_ns)
-    is_agreed = _is_agreed(state, group, now_ns)
+    # An older version may lack a group whose home this node has to decline.
+    is_agreed = not state.is_outdated and _is_agreed(state, group, now_ns)
     state.has_compared_homes |= is_agreed
     if stored and stored not in state.config.nodes:
         state.withdraw_override(HomeOverride, group.name, now_ns)

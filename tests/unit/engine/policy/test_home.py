@@ -11,7 +11,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
+from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
@@ -110,6 +110,23 @@ def test_rebuilt_home_needs_a_command_that_names_a_node(nodes: int) -> None:
     assert sim.node(1).run_command("group-start", "", WEB) == "why-no-home"
     command(sim, 1, "group-move", "node2")
     assert sim.owners() == ["node2"]
+
+
+def test_home_that_is_rebuilt_from_older_files_declines_a_group_that_they_lack() -> None:
+    config = replace(build_config(2, groups=2), version=ConfigVersion(2))
+    sim = MajoritySim(config)
+    sim.run(2)
+    assert sim.owners(APP) == ["node2"]
+    sim.node(2).power_off()
+    sim.node(2).kernel.stored = StoredState()
+    sim.node(2).config = replace(config, groups=config.groups[:1], version=ConfigVersion(1))
+    boot(sim, 2)
+    sim.run(2)
+    assert sim.node(2).load_config(config)
+    sim.run(3)
+    assert sim.owners(APP) == []
+    command(sim, 1, "group-move", "node2", APP)
+    assert sim.owners(APP) == ["node2"]
 
 
 @pytest.mark.parametrize("verb", ["group-start", "takeover"])
