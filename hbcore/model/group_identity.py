@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import product
 
 from msgspec import Struct
 
@@ -37,7 +38,10 @@ class GroupMatch(Struct, frozen=True):
 def match_groups(
     old: Sequence[GroupDef], new: Sequence[GroupDef], known: Mapping[str, str] | None = None
 ) -> GroupMatch:
-    """Match groups by display name, and then by first resource. `known` has the predecessors that a command states."""
+    """Match groups by display name, then by first resource, and those with manual failover also by a service.
+
+    `known` has the predecessors that a command states.
+    """
     predecessors = dict(known or {})
     candidates = {group.name: group for group in old if group.name not in predecessors.values()}
     by_title = {group.title: group for group in candidates.values() if group.title}
@@ -55,6 +59,12 @@ def match_groups(
         # Named groups may exchange addresses. If the services stay with the address, the names were exchanged instead.
         elif namesake is None or not is_taken or group.services == previous.services != namesake.services:
             conflict = conflict or MatchConflict(group, previous)
+    # As a new group, it would start on its preferred node instead of its home.
+    for group, previous in product(new, old):
+        are_unmatched = group.name not in predecessors and previous.name not in predecessors.values()
+        are_manual = group.has_manual_failover and previous.has_manual_failover
+        if are_unmatched and are_manual and group.services & previous.services:
+            predecessors[group.name] = previous.name
     return GroupMatch(predecessors, conflict)
 
 

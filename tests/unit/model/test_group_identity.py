@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from hbcore.model.config import ConfigVersion, GroupDef, Resource
+from hbcore.model.config import MANUAL_TAKEOVER, ConfigVersion, GroupDef, Resource
 from hbcore.model.config_sync import NodeVersion, SyncAction, list_steps
 from hbcore.model.group_identity import derive_bindings, match_groups, resolve_identities
 from hbcore.model.heartbeat import Proposal
@@ -32,6 +33,22 @@ def parse(layout: str) -> list[GroupDef]:
 def test_groups_match_by_name_and_then_by_first_resource(old: str, new: str, expected: dict[str, str] | None) -> None:
     match = match_groups(parse(old), parse(new))
     assert (None if match.conflict else match.predecessors) == expected
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("1::db", "2::db", {"2": "1"}),
+        ("1:a:db", "2:b:db", {"2": "1"}),
+        ("1::db", "2::web", {}),
+        ("1::db", "1::web 2::db", {"1": "1"}),
+    ],
+)
+def test_groups_with_manual_failover_also_match_by_a_service(old: str, new: str, expected: dict[str, str]) -> None:
+    before, after = (
+        [replace(group, takeover_delay_ns=MANUAL_TAKEOVER) for group in parse(layout)] for layout in (old, new)
+    )
+    assert match_groups(before, after).predecessors == expected
 
 
 def test_known_predecessor_is_not_matched_again() -> None:
