@@ -49,7 +49,7 @@ def _read_watchdog(config: ClusterConfig) -> WatchdogStatus:
 @cached_state
 def settle(config: ClusterConfig, name: str) -> ScriptedCluster:
     """Return the node `name` after more than a grace period of contact. Each group runs on its preferred node."""
-    cluster = ScriptedCluster(config, name, interval_ms=1000).start(_read_watchdog(config))
+    cluster = ScriptedCluster(config, name).start(_read_watchdog(config))
     own_groups = []
     for group in config.groups:
         owner = group.prefer[0]

@@ -1,7 +1,16 @@
 """Drive one engine of a cluster of any size, whose peers report whatever the test tells them to.
 
-Unlike the simulator, this can hold a peer in the middle of an election or an edit, and it costs only one engine step
-for each heartbeat interval. There is no pulse process: the test delivers `ElectionWon` and `LeaseExpired` itself.
+Time advances by the configuration's heartbeat interval, at the cost of one engine step each, so a test shortens a long
+wait with a longer interval. There is no pulse process: the test delivers `ElectionWon` and `LeaseExpired` itself.
+
+Choose a harness by what the test must control:
+
+- `ScriptedCluster` is the first choice for a rule of one engine. It can hold a peer in the middle of an election or an
+  edit. `elected_owner` and `voter` are its starting states, and `fenced_cluster` has those with fence devices.
+- `single_node.SingleNode` is for what happens between two heartbeats. It drives one node of a pair with one group in
+  steps of 20 ms, takes each heartbeat as an argument, and can leave every operation and state write to the test.
+- `two_nodes.TwoNodeSim` and `majority.MajoritySim` are for an outcome that depends on how the peers react, on pulse or
+  on the guard. They simulate every node, and cost the most.
 """
 
 from __future__ import annotations
@@ -68,9 +77,8 @@ from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import DEVICE, build_cluster
 
 START_NS = 1000 * SECOND
-HEARTBEAT_MS = 100
 INCARNATION = 5  # of every node, unless a test changes it
-TIMING = Timing(grace_ns=SECOND, initdead_ns=SECOND)  # the deadtime is 500 ms, and a lease lasts 300 ms
+TIMING = Timing(grace_ns=SECOND, initdead_ns=SECOND)  # interval 100 ms, lease 300 ms, deadtime 500 ms
 WEB = replace(build_cluster(3), timing=TIMING)
 DATABASE = replace(build_cluster(3, exclusive_groups=1), timing=TIMING)
 # The arguments for `ScriptedCluster.report` of a node that neither runs the group nor votes.
@@ -114,7 +122,6 @@ class ScriptedCluster:
     """The engine of the node `name`, and its environment. Unless a group is named, the methods concern the last one.
 
     Attributes:
-        interval_ms: The time between the heartbeats that `run` delivers.
         running: The names of the resources that run on this node.
         hanging: The kinds of resource operation that do not end until `finish_operations`.
         outcomes: By (operation, resource name), an outcome that replaces the operation and its effect.
@@ -123,9 +130,8 @@ class ScriptedCluster:
         effects: All effects since the daemon started.
     """
 
-    def __init__(self, config: ClusterConfig, name: str = "node1", interval_ms: int = HEARTBEAT_MS) -> None:
+    def __init__(self, config: ClusterConfig, name: str = "node1") -> None:
         self.config = config
-        self.interval_ms = interval_ms
         self.name = name
         self.now = START_NS
         self.peers = {peer: ScriptedPeer(config) for peer in config.peers_of(name)}
@@ -145,6 +151,11 @@ class ScriptedCluster:
         self.engine = Engine(config, name, self.stored, self.now, incarnation=INCARNATION)
 
     # -- Observing -----------------------------------------------------------------------------------------------------
+
+    @property
+    def interval_ms(self) -> int:
+        """The time between two heartbeats."""
+        return self.config.timing.keepalive_ns // MS
 
     @property
     def group(self) -> Group:
@@ -275,6 +286,7 @@ class ScriptedCluster:
 
     def run(self, ms: int) -> None:
         """Advance the time by whole heartbeat intervals. Address probes end after one."""
+        assert ms % self.interval_ms == 0, f"{ms} ms is not a multiple of the heartbeat interval"
         for _ in range(ms // self.interval_ms):
             self.now += self.interval_ms * MS
             events: list[Event] = [ReceiveQueueDrained(self.now)]

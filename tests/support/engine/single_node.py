@@ -1,6 +1,7 @@
 """Drive one engine with handcrafted heartbeats, so that its peer can appear to be in any state.
 
-Resource operations and state writes complete immediately unless `slow` is set.
+Resource operations and state writes complete immediately unless `slow` is set. `scripted_cluster` says when to use
+which harness.
 """
 
 from __future__ import annotations

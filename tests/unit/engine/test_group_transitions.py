@@ -110,9 +110,9 @@ def report_all(cluster: ScriptedCluster, **changes: Any) -> None:
 def accept_release(cluster: ScriptedCluster, epoch: int = 4) -> None:
     """Let the peer of a pair release every group, and then see that this node has taken them."""
     report_all(cluster, ownership=OwnershipState.RELEASED, state=GroupRunState.STOPPED, epoch=epoch)
-    cluster.run(100)
+    cluster.run(cluster.interval_ms)
     report_all(cluster, ownership=OwnershipState.NONE)
-    cluster.run(100)
+    cluster.run(cluster.interval_ms)
 
 
 @cached_state
@@ -431,15 +431,13 @@ def test_new_daemon_starts_nothing_while_its_peer_is_in_maintenance(is_complete:
 
 @pytest.mark.parametrize("is_frozen", [False, True])
 def test_new_daemon_gives_up_a_group_without_its_agent_unless_a_peer_is_in_maintenance(is_frozen: bool) -> None:
-    slow = Timing(10 * SECOND, 20 * SECOND, 60 * SECOND, 120 * SECOND, 60 * SECOND)  # for few steps in the long wait
+    slow = Timing(STATUS_RETRY_NS, 20 * SECOND, 60 * SECOND, 120 * SECOND, 60 * SECOND)  # for few steps in the long wait
     cluster = ScriptedCluster(replace(WEB, timing=slow)).start()
     accept_release(cluster)
     cluster.outcomes["status", "httpd"] = OperationOutcome.NOT_INSTALLED
     cluster.report(frozen=is_frozen)
     cluster.restart()
-    for __ in range(AGENT_UPDATE_NS // STATUS_RETRY_NS + 1):
-        cluster.pause(STATUS_RETRY_NS // SECOND)
-        cluster.run(100)
+    cluster.run((AGENT_UPDATE_NS + STATUS_RETRY_NS) // MS)
     assert cluster.running == ({VIP, "httpd"} if is_frozen else set())
 
 

@@ -377,7 +377,7 @@ def test_first_turn_requires_that_both_nodes_count_the_same_groups(
 
 
 def test_node_that_its_peer_has_never_heard_skips_the_first_turn() -> None:
-    cluster = ScriptedCluster(PAIR, "node2", interval_ms=1000).start()
+    cluster = ScriptedCluster(PAIR, "node2").start()
     cluster.report("node1", ownership=OwnershipState.HOLDS, state=GroupRunState.STARTED, epoch=1)
     cluster.peers["node1"].deaf_to = {"node2"}
     cluster.run(1000)
