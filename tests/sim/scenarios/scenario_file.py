@@ -140,6 +140,8 @@ def run_scenario(
         checker.end_overlaps()
         for group, previous in owners.items():
             current = world.active_nodes(group)
+            if current == previous:
+                continue
             for index in (0, 1):
                 if (index in current) is not (index in previous):
                     code = "sim-serving" if index in current else "sim-not-serving"

@@ -115,6 +115,7 @@ maintenance-ended       info     other    group
 EVENT_SPECS = {
     code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])
 }
+CAUSES = {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")}
 MAY_BE_EMPTY = {"detail", "node"}  # an empty "node" means the node that logs the event
 NUMBER, MAC, IP = r"\d+", r"([0-9a-f]{2}:){5}[0-9a-f]{2}", r"[0-9a-f.:]+(, [0-9a-f.:]+)*"
 
@@ -142,7 +143,7 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
         "resource": {
             name for group in config.groups for item in group.resources for name in (item.name, item.drbd_resource)
         },
-        "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
+        "why": CAUSES,
     }
     for name, value in args.items():
         assert isinstance(value, str) and (value or name in MAY_BE_EMPTY), event

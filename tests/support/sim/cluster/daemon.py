@@ -214,7 +214,8 @@ class SimDaemon:
         if (strict := machine.world.checker.strict) is not None:
             strict.on_step(machine, self.engine, events, effects)
         crash_index = _find_crash_index(machine.crash_point, effects)
-        dispatch_effects(effects[:crash_index], self)
+        if crash_index:  # most steps have no effect
+            dispatch_effects(effects[:crash_index], self)
         if machine.crash_point is not None and crash_index < len(effects):
             action = machine.crash_point.action
             machine.crash_point = None
@@ -226,9 +227,10 @@ class SimDaemon:
             violations = self._hooks.check_step(self.engine.state, shut_down=machine.clean_exit is not None)
             machine.world.checker.record_hook_violations(machine, violations)
         self.due_ns = machine.to_world_time(self.engine.next_deadline()) + 1
-        self._health_checks.update(self.engine)
-        if self._inspected_groups != self.engine.definitions:
-            self._inspected_groups = self.engine.definitions
+        definitions = self.engine.definitions
+        self._health_checks.update(definitions, self.engine.state.groups.values())
+        if self._inspected_groups != definitions:
+            self._inspected_groups = definitions
             self.inspect_host()
 
     def _poll_wall_clock(self) -> None:

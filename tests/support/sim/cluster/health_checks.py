@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from hbcore.engine.engine import Engine
-from hbcore.model.config import MS, CheckDef
+from hbcore.engine.groups.group import Group
+from hbcore.model.config import MS, CheckDef, GroupDef
 from hbcore.model.events import CheckChanged, Event
 
 if TYPE_CHECKING:
@@ -42,15 +42,17 @@ class SimHealthChecks:
         self._send = send
         self._runs: dict[_CheckKey, _CheckRun] = {}
 
-    def update(self, engine: Engine) -> None:
+    def update(self, definitions: Iterable[GroupDef], groups: Iterable[Group]) -> None:
         """Start and stop checks to match the engine's state."""
-        keys = [_CheckKey(group.name, check) for group in engine.definitions for check in group.checks]
+        keys = [_CheckKey(group.name, check) for group in definitions for check in group.checks]
         keys += [
             _CheckKey(group.name, check, entry.resource.name, entry.since_ns)
-            for group in engine.state.groups.values()
+            for group in groups
             for entry, check in group.iter_checked_resources()
         ]
         previous = self._runs
+        if not keys and not previous:
+            return
         self._runs = {key: self._runs.get(key) or _CheckRun() for key in keys}
         for key, run in self._runs.items():
             if key not in previous:

@@ -102,6 +102,10 @@ class SimKernel(Struct):
     def is_gate_open(self, group: str, now_ns: int) -> bool:
         return self.gates.get(group, 0) > now_ns
 
+    def is_blocked(self, group: str, now_ns: int) -> bool:
+        """True if the guard blocks the group's addresses for lack of a valid lease."""
+        return group in self.gated_groups and not self.is_gate_open(group, now_ns)
+
     def is_answering(self, group: str, ip: str, now_ns: int) -> bool:
-        """True if the address is configured on this machine and is not blocked for lack of a valid lease."""
-        return ip in self.addresses and (group not in self.gated_groups or self.is_gate_open(group, now_ns))
+        """True if the address is configured on this machine and is not blocked."""
+        return ip in self.addresses and not self.is_blocked(group, now_ns)

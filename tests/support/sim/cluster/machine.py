@@ -119,6 +119,8 @@ class SimMachine:
         self.clean_exit: bool | None = None  # whether hbcored shut down cleanly; None until it has shut down
         self.daemon_starts = 0
         self._daemon_starting = False
+        self._identified_config = config
+        self._cluster_id = config.cluster_id
         self._ppm = ppm
         self._offset_ns = offset_ns
         self._paused_ns = self.resumed_ns = 0
@@ -134,11 +136,23 @@ class SimMachine:
     def now(self) -> int:
         """The time on the machine's own clock, in nanoseconds."""
         world_ns = self.world.now
+        if not self._ppm:  # the usual case of the simulator's most frequent call
+            return world_ns + self._offset_ns
         return world_ns + int((world_ns - self.world.started_ns) * self._ppm / 1e6) + self._offset_ns
 
     def to_world_time(self, local_ns: int) -> int:
         world_ns = local_ns - self._offset_ns
+        if not self._ppm:
+            return world_ns
         return world_ns - int((world_ns - self.world.started_ns) * self._ppm / (1e6 + self._ppm))
+
+    @property
+    def cluster_id(self) -> bytes:
+        """`config.cluster_id`, which is too expensive to compute for every heartbeat."""
+        if self._identified_config is not self.config:
+            self._identified_config = self.config
+            self._cluster_id = self.config.cluster_id
+        return self._cluster_id
 
     @property
     def peer(self) -> SimMachine:
@@ -514,7 +528,8 @@ class SimMachine:
 
     def deliver_messages(self) -> None:
         """Pass messages between pulse and the daemon, without delay, until neither can make progress."""
-        if self._delivering:
+        daemon = self.daemon
+        if self._delivering or daemon is None or not (daemon.event_queue or daemon.pulse_messages):
             return
         self._delivering = True
         try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable
 from functools import partial
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
@@ -38,6 +39,12 @@ class NetworkNoise(Struct):
     duplication: float = 0.0
     jitter_ms: float = 0.0
     delay_ms: float = 0.0  # added to every heartbeat
+
+
+# These are evaluated for every packet, and cost a third as much as generator expressions.
+_get_loss: Callable[[NetworkNoise], float] = attrgetter("loss")
+_get_duplication: Callable[[NetworkNoise], float] = attrgetter("duplication")
+_get_delay_ms: Callable[[NetworkNoise], float] = attrgetter("delay_ms")
 
 
 class SimLogEntry(Struct):
@@ -199,7 +206,8 @@ class SimWorld:
 
     def send_heartbeat(self, source: SimMachine, heartbeat: Heartbeat) -> None:
         network = self.network
-        loss, duplication = (max(getattr(noise, name) for noise in self.noises) for name in ("loss", "duplication"))
+        loss = max(map(_get_loss, self.noises))
+        duplication = max(map(_get_duplication, self.noises))
         paths = [(target, link) for target in source.peers for link in self.config.links]
         for target, link in paths:
             if not network.can_deliver_heartbeat(link.device, source.index, target.index):
@@ -212,7 +220,7 @@ class SimWorld:
                 self.schedule(self._draw_delay_ns(), deliver)
 
     def _deliver_heartbeat(self, target: SimMachine, link: str, heartbeat: Heartbeat, wire_version: int) -> None:
-        if target.pulse is not None and not target.paused and heartbeat.header.cluster == target.config.cluster_id:
+        if target.pulse is not None and not target.paused and heartbeat.header.cluster == target.cluster_id:
             target.pulse.receive_heartbeat(link, heartbeat if wire_version == target.wire_version else None)
 
     def _draw_delay_ns(self) -> int:
@@ -239,11 +247,11 @@ class SimWorld:
     @property
     def extra_delay_ns(self) -> int:
         """The delay that noise adds to every heartbeat, on top of the normal latency."""
-        return int(sum(noise.delay_ms for noise in self.noises) * MS)
+        return int(sum(map(_get_delay_ms, self.noises)) * MS)
 
     def draw_frame_loss(self) -> bool:
         """Decide at random whether a frame on the service segment is lost."""
-        loss = max(noise.loss for noise in self.noises)
+        loss = max(map(_get_loss, self.noises))
         return loss > 0 and self._frame_rng.chance(loss)
 
     # -- Logging and crashes -------------------------------------------------------------------------------------------
@@ -279,9 +287,9 @@ class SimWorld:
         if not machine.powered or machine.paused:
             return False
         kernel = machine.kernel
-        if any(kernel.is_answering(group, ip, machine.now) for ip in self.ips[group]):
+        if not kernel.addresses.isdisjoint(self.ips[group]) and not kernel.is_blocked(group, machine.now):
             return True
-        if self.can_be_gated[group]:
+        if self.can_be_gated[group] or not kernel.services:
             return False
         return any(owner == group for owner, _ in kernel.services - self.enabled_services)
 

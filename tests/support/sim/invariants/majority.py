@@ -51,18 +51,21 @@ class MajorityChecker(InvariantChecker):
             self._record_violation("S1", group, f"{group} is active on {names}")
 
     def observe(self) -> None:
-        self._paused_ns |= {machine.index: self.world.now for machine in self.world.machines if machine.paused}
-        for group in self.world.config.groups:
-            owners = self.world.active_nodes(group.name)
+        world = self.world
+        for machine in world.machines:
+            if machine.paused:
+                self._paused_ns[machine.index] = world.now
+        for group in world.config.groups:
+            owners = world.active_nodes(group.name)
             if len(owners) > 1:
-                self.check_single_owner(self.world.machines[owners[0]], group.name)
+                self.check_single_owner(world.machines[owners[0]], group.name)
             if owners and self._last_owner.setdefault(group.name, owners[0]) != owners[0]:
                 self._last_owner[group.name] = owners[0]
                 self.count("takeovers")
             if owners and (since_ns := self.unserved_since_ns.pop(group.name, 0)):
-                self.downtimes.append((group.name, self.world.now - since_ns))
+                self.downtimes.append((group.name, world.now - since_ns))
             elif not owners:
-                self.unserved_since_ns.setdefault(group.name, self.world.now)
+                self.unserved_since_ns.setdefault(group.name, world.now)
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         self.check_single_owner(machine, renewal.group)
