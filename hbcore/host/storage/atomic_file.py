@@ -69,12 +69,6 @@ class DamagedFileError(StateFileError):
     code = "state-damaged"
 
 
-class IncompatibleFileError(DamagedFileError):
-    """A record with unexpected fields. Its checksum is correct, so an incompatible build has written it."""
-
-    code = "state-incompatible"
-
-
 class UnreadableFileError(StateFileError):
     """A file that exists but cannot be opened or read."""
 
@@ -145,8 +139,6 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
     try:
         return msgspec.json.decode(raw, type=type)
     except DECODE_ERRORS as error:
-        if isinstance(error, msgspec.ValidationError) and raw.startswith(b"{"):
-            raise IncompatibleFileError(path, reason=_format_error(error)) from None
         raise DamagedFileError(path, reason=_format_error(error)) from None
 
 
@@ -160,14 +152,11 @@ def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> t
 
     Raises:
         NewerFormatError: The file's format is newer than `format`.
-        IncompatibleFileError: The file is intact, but has unexpected fields.
         UnreadableFileError: The file cannot be read.
         OSError: The file could not be moved for another reason than an unwritable disk.
     """
     try:
         return read(path, format, type), None
-    except IncompatibleFileError:
-        raise  # an upgrade affects every node, so no peer could restore the contents
     except DamagedFileError as damage:
         try:
             moved_to = _quarantine(path, unix_s)

@@ -36,7 +36,7 @@ def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | N
     A missing or damaged file yields an empty state.
 
     Raises:
-        StateFileError: The file is unreadable, or was written by a newer or incompatible build.
+        StateFileError: The file is unreadable or has a newer format.
         OSError: A damaged file could not be moved aside.
     """
     stored, quarantined = atomic_file.read_or_quarantine(directory / STATE_FILE, STATE_FORMAT, StoredState, unix_s)

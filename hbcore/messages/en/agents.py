@@ -118,9 +118,6 @@ MESSAGES: dict[str, str] = {
     "respawn-not-run": "{program} could not be run as {user}: {error}",
     "state-newer-format": "{path} was written by a newer version of hbcored (format {found}, supported: {known}) and "
     "will not be read or modified",
-    "state-incompatible": "{path} was written by an incompatible build of hbcored ({reason}). To start without it, "
-    "delete it. If no node keeps its file, all stops, pins, standby and maintenance end, and a group with manual "
-    "failover starts on its preferred node",
     "state-damaged": "{path} is corrupt ({reason}) and was saved as {backup_path}. Group ownership, the settings last "
     "agreed with the peer, overrides stored only on this node (standby, moved and stopped groups) and failback counts "
     "were lost",

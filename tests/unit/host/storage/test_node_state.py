@@ -47,17 +47,6 @@ def test_saved_state_round_trips_without_stray_files(tmp_path: Path) -> None:
     assert sorted(os.listdir(tmp_path)) == [".state.json.new", "state.json"]
 
 
-def test_intact_state_of_an_incompatible_build_is_refused_and_kept(tmp_path: Path) -> None:
-    path = tmp_path / node_state.STATE_FILE
-    stop = {"kind": "run", "subject": "db", "value": "stopped", "version": 1}  # as in wire version 3
-    atomic_file.write(path, node_state.STATE_FORMAT, {"overrides": [stop]})
-    before = path.read_bytes()
-    with pytest.raises(atomic_file.IncompatibleFileError) as caught:
-        node_state.load(tmp_path, NOW)
-    assert str(path) in format_message(caught.value.code, **caught.value.details)
-    assert path.read_bytes() == before
-
-
 DEEP_NESTING = b"[" * 100_000
 DAMAGED = {
     "empty": b"",
