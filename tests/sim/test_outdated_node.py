@@ -12,6 +12,7 @@ from hbcore.model.override import PinOverride, Tombstone
 from tests.sim.scenarios.config_follower import SimFiles, SimVersion
 from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
+from tests.support.engine.state_cache import cached_state
 
 PAIR, WITNESS, THREE = range(3)
 TOPOLOGIES = [PAIR, pytest.param(WITNESS, marks=pytest.mark.system), pytest.param(THREE, marks=pytest.mark.slow)]
@@ -50,9 +51,12 @@ class Cluster(EditScenario):
         return [host.name for host in self.world.machines for kind, _ in host.kernel.services if kind == service]
 
 
+boot_cluster = cached_state(Cluster)
+
+
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_outdated_node_does_not_take_over_even_an_unchanged_group(topology: int) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     cluster.standby.has_tunnel = False
     cluster.commit(cluster.config)
     cluster.run(2)
@@ -61,7 +65,7 @@ def test_outdated_node_does_not_take_over_even_an_unchanged_group(topology: int)
 
 
 def test_node_stays_outdated_after_a_boot_until_it_continues_without_the_version() -> None:
-    cluster = Cluster(PAIR)
+    cluster = boot_cluster(PAIR)
     standby = cluster.standby
     standby.has_tunnel = False
     cluster.commit(cluster.config)
@@ -78,7 +82,7 @@ def test_node_stays_outdated_after_a_boot_until_it_continues_without_the_version
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_outdated_owner_recovers_its_group(topology: int) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     cluster.owner.has_tunnel = False
     cluster.commit(cluster.config)
     cluster.run(2)
@@ -91,7 +95,7 @@ def test_outdated_owner_recovers_its_group(topology: int) -> None:
 @pytest.mark.parametrize("is_idle", [False, True])
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_outdated_node_delays_a_new_group_for_long_only_if_it_runs_something(topology: int, is_idle: bool) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     outdated = cluster.standby if is_idle else cluster.owner
     outdated.has_tunnel = False
     group = build_group(cluster.config.resource_nodes, ADDRESSES[1], SERVICES["web"][0], exclusive=True)
@@ -102,7 +106,7 @@ def test_outdated_node_delays_a_new_group_for_long_only_if_it_runs_something(top
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_version_that_awaits_a_hot_restart_does_not_prevent_a_failover(topology: int) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     timing = cluster.config.timing
     cluster.commit(replace(cluster.config, timing=replace(timing, deadtime_ns=2 * timing.deadtime_ns)))
     cluster.owner.reload()
@@ -113,7 +117,7 @@ def test_version_that_awaits_a_hot_restart_does_not_prevent_a_failover(topology:
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_returning_node_does_not_start_a_group_that_was_stopped_meanwhile(topology: int) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     first = cluster.owner.machine
     second = cluster.standby.machine
     first.request_shutdown()
@@ -134,7 +138,7 @@ def test_returning_node_does_not_start_a_group_that_was_stopped_meanwhile(topolo
 @pytest.mark.parametrize("by_command", [False, True])
 @pytest.mark.parametrize("topology", TOPOLOGIES)
 def test_survivor_recovers_the_version_of_a_committer_that_is_lost_at_once(topology: int, by_command: bool) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     version = cluster.owner.derive_edit(SimFiles(cluster.config, frozenset({1})))
     cluster.owner.has_tunnel = False
     cluster.owner.commit(version)
@@ -151,7 +155,7 @@ def test_survivor_recovers_the_version_of_a_committer_that_is_lost_at_once(topol
 
 @pytest.mark.parametrize("topology", TOPOLOGIES[1:])
 def test_outdated_node_votes_for_a_group_that_was_redefined(topology: int) -> None:
-    cluster = Cluster(topology)
+    cluster = boot_cluster(topology)
     cluster.nodes[2].has_tunnel = False
     cluster.commit(replace(cluster.config, groups=(replace(cluster.config.groups[0], title="renamed"),)))
     cluster.run(2)
@@ -161,7 +165,7 @@ def test_outdated_node_votes_for_a_group_that_was_redefined(topology: int) -> No
 
 @pytest.mark.parametrize("exclusive", [False, True])
 def test_group_without_an_address_starts_if_it_is_added_after_the_peer_has_left(exclusive: bool) -> None:
-    cluster = Cluster(PAIR)
+    cluster = boot_cluster(PAIR)
     cluster.standby.has_tunnel = False
     cluster.standby.machine.request_shutdown()
     cluster.run(5)

@@ -24,6 +24,7 @@ from tests.sim.scenarios.edit_scenario import EditScenario
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
 from tests.sim.scenarios.health_invariants import UnhealthyOwnerWatch
 from tests.sim.scenarios.lifecycle_scenario import GROUP_CHECK
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim import faults
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
@@ -45,6 +46,7 @@ PAIR = build_cluster(2)
 TIMING = Timing(250 * MS, 600 * MS, SECOND, 2 * SECOND, SECOND)  # fewer heartbeats make a run cheaper
 
 
+@cached_state
 def start(config: ClusterConfig = PAIR) -> SimWorld:
     world = SimWorld(replace(with_ping_node(config), timing=TIMING), MajorityChecker())
     world.checker.enable_strict_checks()

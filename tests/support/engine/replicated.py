@@ -11,6 +11,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.policy import eligibility
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.drbd import SimReplica
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -114,3 +115,6 @@ class ReplicatedSim:
         self.cut_replication()
         self.until(lambda: self.drbd(2).writes != self.volume.acknowledged)
         self.run(1)
+
+
+boot_replicated = cached_state(ReplicatedSim)

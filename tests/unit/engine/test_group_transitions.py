@@ -431,7 +431,9 @@ def test_new_daemon_starts_nothing_while_its_peer_is_in_maintenance(is_complete:
 
 @pytest.mark.parametrize("is_frozen", [False, True])
 def test_new_daemon_gives_up_a_group_without_its_agent_unless_a_peer_is_in_maintenance(is_frozen: bool) -> None:
-    slow = Timing(STATUS_RETRY_NS, 20 * SECOND, 60 * SECOND, 120 * SECOND, 60 * SECOND)  # for few steps in the long wait
+    slow = Timing(
+        STATUS_RETRY_NS, 20 * SECOND, 60 * SECOND, 120 * SECOND, 60 * SECOND
+    )  # for few steps in the long wait
     cluster = ScriptedCluster(replace(WEB, timing=slow)).start()
     accept_release(cluster)
     cluster.outcomes["status", "httpd"] = OperationOutcome.NOT_INSTALLED

@@ -9,7 +9,7 @@ from hbcore.engine.policy import replication
 from hbcore.model.config import SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.events import ReplicaChanged
 from hbcore.model.replication import DiskState
-from tests.support.engine.replicated import GROUP, ReplicatedSim, replicated_config
+from tests.support.engine.replicated import GROUP, ReplicatedSim, boot_replicated, replicated_config
 from tests.support.sim.cluster.daemon import AgentBehavior
 
 RENAMED = "renamed"
@@ -29,7 +29,7 @@ def with_agent(config: ClusterConfig, agent: str) -> ClusterConfig:
 
 
 def test_handler_is_answered_while_its_resource_is_in_two_groups() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.node(1).agents = dict.fromkeys(sim.volume.users, AgentBehavior(stop_ns=10 * SECOND))
     sim.node(1).load_config(rename_group(sim))
     sim.run(1)
@@ -40,7 +40,7 @@ def test_handler_is_answered_while_its_resource_is_in_two_groups() -> None:
 
 
 def test_disk_stays_unverified_in_another_group() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     renamed = rename_group(sim)
     (replica,) = sim.group(2).replicas
     for disk in (DiskState.CONSISTENT, DiskState.UP_TO_DATE):
@@ -57,7 +57,7 @@ def test_disk_stays_unverified_in_another_group() -> None:
 
 @pytest.mark.parametrize("witness", [False, True])
 def test_replica_is_promoted_in_its_new_group(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     config = rename_group(sim)
     for machine in sim.world.machines:
         machine.load_config(config)
@@ -66,7 +66,7 @@ def test_replica_is_promoted_in_its_new_group(witness: bool) -> None:
 
 def test_new_power_device_does_not_turn_a_storage_fence_into_proof_of_power_loss() -> None:
     config = replicated_config()
-    sim = ReplicatedSim(with_agent(config, "fence_scsi"))
+    sim = boot_replicated(with_agent(config, "fence_scsi"))
     sim.lose(1)
     sim.run(5)
     state = sim.state(2)
@@ -77,7 +77,7 @@ def test_new_power_device_does_not_turn_a_storage_fence_into_proof_of_power_loss
 
 def test_corrected_fence_device_is_tried_at_once() -> None:
     config = replicated_config()
-    sim = ReplicatedSim(with_agent(config, "fence_wrong"))
+    sim = boot_replicated(with_agent(config, "fence_wrong"))
     sim.world.fence_devices_fail = True
     sim.lose(1)
     sim.until(lambda: "fence-failed" in sim.codes(2))
@@ -87,7 +87,7 @@ def test_corrected_fence_device_is_tried_at_once() -> None:
 
 
 def test_announcement_ends_with_an_attempt_whose_device_was_removed() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.lose(1)
     sim.until(lambda: sim.state(2).is_being_fenced("node1"))
     sim.node(2).load_config(replicated_config(fencing=False))
@@ -96,7 +96,7 @@ def test_announcement_ends_with_an_attempt_whose_device_was_removed() -> None:
 
 def test_completed_fence_outlasts_its_device() -> None:
     config = replicated_config()
-    sim = ReplicatedSim(config)
+    sim = boot_replicated(config)
     sim.lose(1)
     sim.until(lambda: sim.writers() == [2])
     sim.node(2).load_config(with_agent(config, "fence_other"))

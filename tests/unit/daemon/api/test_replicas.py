@@ -26,6 +26,7 @@ from hbcore.model.events import AlarmsChanged
 from hbcore.model.replication import DiskState, ReplicaState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
 from tests.support.engine.log_events import assert_valid_event
+from tests.support.engine.state_cache import cached_state
 from tests.support.engine.two_nodes import LoggingChecker
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -128,6 +129,9 @@ class Cluster:
         return repair
 
 
+boot_cluster = cached_state(Cluster)
+
+
 def describe(state: ReplicaState) -> ReplicaDetails:
     connection = "Connected" if state.connected else "WFConnection"
     if state.is_resyncing:
@@ -162,7 +166,7 @@ FAULTS: list[tuple[ReplicaDetails | None, str, str]] = [  # what one node's DRBD
 
 @WITNESSES
 def test_fault_that_only_one_node_has_noticed_determines_the_health_of_every_node(witnesses: int) -> None:
-    cluster = Cluster(witnesses)
+    cluster = boot_cluster(witnesses)
     for number in (1, 2):
         for details, code, health in FAULTS:
             cluster.details = {number: details}
@@ -174,12 +178,12 @@ def test_fault_that_only_one_node_has_noticed_determines_the_health_of_every_nod
 
 
 def test_witness_gives_no_reason_for_a_group_that_runs_on_a_server() -> None:
-    (group,) = Cluster(1).status(3).groups
+    (group,) = boot_cluster(1).status(3).groups
     assert group.node == "node1" and not group.reasons
 
 
 def test_peer_is_shown_as_the_local_drbd_sees_it_until_its_own_report_is_merged() -> None:
-    cluster = Cluster(1)
+    cluster = boot_cluster(1)
 
     def describe_rows(status: ClusterStatus) -> list[tuple[str, str, str, str]]:
         return [(item.reported_by, item.state, item.role, item.disk) for item in status.replicas]
@@ -200,7 +204,7 @@ def test_peer_is_shown_as_the_local_drbd_sees_it_until_its_own_report_is_merged(
 
 @WITNESSES
 def test_outage_of_replication_is_logged_alerted_once_and_refuses_moves_on_every_node(witnesses: int) -> None:
-    cluster, alerts = Cluster(witnesses), IncidentCollector()
+    cluster, alerts = boot_cluster(witnesses), IncidentCollector()
     cluster.checker.log_events.clear()
     repair = cluster.outdate_node2()
     assert cluster.health() == {"warning"}
@@ -233,7 +237,7 @@ def test_outage_of_replication_is_logged_alerted_once_and_refuses_moves_on_every
 @pytest.mark.system
 @WITNESSES
 def test_survivors_say_why_the_group_stays_down_without_its_only_current_copy(witnesses: int) -> None:
-    cluster = Cluster(witnesses)
+    cluster = boot_cluster(witnesses)
     cluster.outdate_node2()
     cluster.machine(1).power_off()
     cluster.world.run(20)
@@ -254,7 +258,7 @@ def test_survivors_say_why_the_group_stays_down_without_its_only_current_copy(wi
 
 
 def test_preview_of_a_confirmation_does_not_block_the_group_that_waits_for_it() -> None:
-    cluster = Cluster(1, fencing=False)
+    cluster = boot_cluster(1, fencing=False)
     cluster.machine(1).power_off()
     cluster.until(lambda: not cluster.replica(2).connected)
     plan = cluster.plan(2, Action(verb="fence", node="node1", confirm_off=True))
@@ -263,7 +267,7 @@ def test_preview_of_a_confirmation_does_not_block_the_group_that_waits_for_it() 
 
 
 def test_group_that_is_started_again_is_expected_on_the_node_with_current_data() -> None:
-    cluster = Cluster(1)
+    cluster = boot_cluster(1)
     assert not cluster.machine(1).run_command("group-move", "node2", GROUP)
     cluster.until(lambda: cluster.replica(2).primary and cluster.status(2).groups[0].state == "started")
     assert not cluster.machine(1).run_command("group-unpin", "", GROUP)
@@ -287,7 +291,7 @@ def test_group_that_is_started_again_is_expected_on_the_node_with_current_data()
     ],
 )
 def test_suspended_io_is_critical_and_says_what_it_waits_for(fencing: bool, maintenance: bool, code: str) -> None:
-    cluster = Cluster(fencing=fencing)
+    cluster = boot_cluster(fencing=fencing)
     cluster.details = {1: describe(replace(ALONE, primary=True, suspended=True))}
     assert explain("drbd-wait-no-handler", peer="node2") in list_alarms(cluster.status(1))["alarm-drbd-suspended"]
     assert cluster.health() == {"critical"}
@@ -305,7 +309,7 @@ def test_suspended_io_is_critical_and_says_what_it_waits_for(fencing: bool, main
 
 
 def test_promotion_that_waits_for_the_peer_is_critical_until_it_ends() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     assert not cluster.machine(1).run_command("group-stop", "", GROUP)
     cluster.until(lambda: not cluster.replica(1).primary)
     cluster.world.network.cut_replication()
@@ -320,7 +324,7 @@ def test_promotion_that_waits_for_the_peer_is_critical_until_it_ends() -> None:
 
 
 def test_lost_replica_node_is_one_incident() -> None:
-    cluster = Cluster()
+    cluster = boot_cluster()
     cluster.machine(2).power_off()
     cluster.until(lambda: cluster.replica(1).is_peer_excluded and not cluster.replica(1).suspended)
     ((_, incident),) = IncidentCollector().observe(cluster.status(1), 120)
@@ -339,7 +343,7 @@ def test_lost_replica_node_is_one_incident() -> None:
 def test_every_node_forecasts_whether_failover_needs_an_operator(
     fencing: bool, protected: bool, allow_stale: bool, blocker: str
 ) -> None:
-    cluster = Cluster(1, fencing=fencing, protected=protected, allow_stale=allow_stale)
+    cluster = boot_cluster(1, fencing=fencing, protected=protected, allow_stale=allow_stale)
     for number, status in cluster.statuses().items():
         risks = {risk.name for risk in list_risks(status)}
         assert ("stale-data" in risks, "manual-failover" in risks) == (not protected, bool(blocker))

@@ -15,6 +15,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
 from hbcore.model.events import CarrierChanged
 from tests.support.engine.majority import DB, MajoritySim
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.world import NetworkNoise
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
@@ -34,6 +35,7 @@ def build_fenced(nodes: int = 2, groups: int = 1) -> ClusterConfig:
 PAIR = build_fenced()
 
 
+@cached_state
 def start(config: ClusterConfig = PAIR) -> MajoritySim:
     sim = MajoritySim(config)
     sim.world.run(1)

@@ -275,6 +275,7 @@ def test_new_group_takes_a_node_only_if_all_of_it_runs_there(nodes: int, is_comp
     assert [machine.name for machine in sim.world.machines if machine.kernel.services] == [expected]
 
 
+@cached_state
 def fail_on_node2() -> MajoritySim:
     """Return a pair whose home has released the group after a failed start, and could start it again."""
     sim = start_on_node2(2)

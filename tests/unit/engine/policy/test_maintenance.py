@@ -18,6 +18,7 @@ from hbcore.model.effects import StoredState
 from hbcore.model.events import OperationOutcome
 from tests.sim.scenarios import lifecycle_scenario
 from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running, run_exclusively
+from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.configs import build_cluster, with_constraint, with_fence_devices, with_ping_node
 
@@ -48,6 +49,7 @@ def complete(sim: MajoritySim, verb: str, *, node: str = "", group: str = "", se
     assert command.done_ns, command.unmet
 
 
+@cached_state
 def database_in_maintenance(nodes: int, witnesses: int) -> MajoritySim:
     sim = MajoritySim(with_fence_devices(with_ping_node(database_config(nodes, witnesses=witnesses))))
     complete(sim, "maintenance-on")

@@ -18,7 +18,7 @@ from hbcore.model.effects import OutdateReplica, RunOperation
 from hbcore.model.events import ExclusionRequested, OperationOutcome, OutdateFinished, ReplicaChanged
 from hbcore.model.override import OutdateOverride
 from hbcore.model.replication import DiskState, ExclusionResult, PromotionMode, ReplicaState
-from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, replicated_config
+from tests.support.engine.replicated import GROUP, VOLUME, ReplicatedSim, boot_replicated, replicated_config
 from tests.support.sim.cluster.daemon import AgentBehavior
 
 slow = pytest.mark.slow
@@ -52,7 +52,7 @@ def assert_never_promoted(sim: ReplicatedSim, number: int, blocker: str) -> None
 @pytest.mark.rule("R4")
 @with_and_without_witness
 def test_outdated_replica_is_not_promoted_by_a_confirmation_or_a_command(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.outdate_node2()
     sim.lose(1)
     sim.run(SETTLE_S)
@@ -67,7 +67,7 @@ def test_outdated_replica_is_not_promoted_by_a_confirmation_or_a_command(witness
 @pytest.mark.rule("R5")
 @with_and_without_witness
 def test_replica_that_boots_alone_is_unverified(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.lose(2)
     sim.lose(1)
     sim.boot(2)
@@ -77,7 +77,7 @@ def test_replica_that_boots_alone_is_unverified(witness: bool) -> None:
 
 @slow
 def test_forced_quorum_does_not_promote_an_outdated_replica() -> None:
-    sim = ReplicatedSim(replicated_config(witness=True, fencing=False))
+    sim = boot_replicated(replicated_config(witness=True, fencing=False))
     sim.outdate_node2()
     sim.lose(1)
     sim.node(3).power_off()
@@ -92,7 +92,7 @@ def test_forced_quorum_does_not_promote_an_outdated_replica() -> None:
 @pytest.mark.parametrize("all_fail", AllFail)
 def test_failing_check_does_not_move_the_group_to_an_outdated_replica(all_fail: AllFail, witness: bool) -> None:
     checks = (CheckDef("db", CheckKind.TCP, "localhost:3306"),)
-    sim = ReplicatedSim(replicated_config(witness=witness, checks=checks, all_fail=all_fail))
+    sim = boot_replicated(replicated_config(witness=witness, checks=checks, all_fail=all_fail))
     sim.outdate_node2()
     sim.node(1).failing_checks.add("db")
     assert_never_promoted(sim, 2, Blocker.REPLICA_STALE)
@@ -102,7 +102,7 @@ def test_failing_check_does_not_move_the_group_to_an_outdated_replica(all_fail: 
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_outdated_replica_is_no_last_resort_after_failed_starts(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.outdate_node2()
     sim.node(1).agents[GROUP, "mysqld"] = AgentBehavior(failing=frozenset({"start"}))
     sim.node(1).kill_services()
@@ -112,7 +112,7 @@ def test_outdated_replica_is_no_last_resort_after_failed_starts(witness: bool) -
 
 @with_and_without_witness
 def test_running_primary_is_not_stopped_when_its_state_becomes_unknown(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     for state in (ReplicaState(), ReplicaState(DiskState.DISKLESS, primary=True), ReplicaState(split_brain=True)):
         sim.node(1).send_event(ReplicaChanged(VOLUME, state))
         sim.run(2)
@@ -121,7 +121,7 @@ def test_running_primary_is_not_stopped_when_its_state_becomes_unknown(witness: 
 
 @with_and_without_witness
 def test_moves_are_refused_on_both_nodes_until_the_replica_has_resynced(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.outdate_node2()
     moves = (Command(CommandVerb.STANDBY, "node1"), Command(CommandVerb.MOVE, "node2", GROUP))
     for number, command in [
@@ -138,7 +138,7 @@ def test_moves_are_refused_on_both_nodes_until_the_replica_has_resynced(witness:
 
 
 def test_primary_refuses_a_move_before_the_replica_notices_the_broken_connection() -> None:
-    sim = ReplicatedSim(replicated_config(), protected=False)
+    sim = boot_replicated(replicated_config(), protected=False)
     sim.world.network.cut_replication()
     sim.drbd(1).disconnect()
     sim.until(lambda: not sim.group(1).replicas[0].state.connected)
@@ -151,7 +151,7 @@ def test_primary_refuses_a_move_before_the_replica_notices_the_broken_connection
 @pytest.mark.parametrize("witness", [False, True])
 @pytest.mark.parametrize("pinned", [False, True])
 def test_failback_waits_for_the_resync(pinned: bool, witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness, failback=True))
+    sim = boot_replicated(replicated_config(witness=witness, failback=True))
     for target in (2, 1) if pinned else ():
         assert sim.node(1).run_command("group-move", f"node{target}", GROUP) == ""
         sim.run(5)
@@ -169,7 +169,7 @@ def test_failback_waits_for_the_resync(pinned: bool, witness: bool) -> None:
 
 @with_and_without_witness
 def test_group_returns_to_the_standby_node_if_replication_breaks_during_the_move(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.node(1).agents[GROUP, "mysqld"] = AgentBehavior(stop_ns=4 * SECOND)
     assert sim.node(1).run_command("standby", "node1") == ""
     sim.until(lambda: sim.group(1).phase is GroupPhase.STOPPING)
@@ -204,7 +204,7 @@ def test_failed_reading_does_not_verify_a_disk() -> None:
 
 
 def test_unverified_disk_is_outdated_when_the_connection_ends() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.lose(1)
     sim.until(lambda: not sim.group(2).replicas[0].state.connected)
     upgraded = ReplicaState(DiskState.UP_TO_DATE, DiskState.DISKLESS, connected=True)
@@ -216,7 +216,7 @@ def test_unverified_disk_is_outdated_when_the_connection_ends() -> None:
 @pytest.mark.rule("R5")
 @pytest.mark.parametrize("resumed", [True, False], ids=["reload", "restart"])
 def test_disk_stays_unverified_if_the_connection_ends_while_hbcored_is_down(resumed: bool) -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.lose(1)
     sim.until(lambda: not sim.group(2).replicas[0].state.connected)
     upgraded = ReplicaState(DiskState.UP_TO_DATE, DiskState.DISKLESS, connected=True)
@@ -231,7 +231,7 @@ def test_disk_stays_unverified_if_the_connection_ends_while_hbcored_is_down(resu
 
 @pytest.mark.parametrize("saw_the_loss", [True, False])
 def test_restarted_survivor_takes_over_only_if_it_saw_a_protected_peer_disconnect(saw_the_loss: bool) -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     if not saw_the_loss:
         sim.node(2).kill_hbcored()
     sim.lose(1)
@@ -246,7 +246,7 @@ def test_restarted_survivor_takes_over_only_if_it_saw_a_protected_peer_disconnec
 
 
 def test_only_copy_is_not_outdated_because_a_primary_without_a_disk_runs_the_group() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.drbd(1).disk = DiskState.DISKLESS
     sim.run(1)
     sim.cut_replication()
@@ -255,7 +255,7 @@ def test_only_copy_is_not_outdated_because_a_primary_without_a_disk_runs_the_gro
 
 
 def test_monitor_that_cannot_read_the_role_does_not_restart_the_group(monkeypatch: pytest.MonkeyPatch) -> None:
-    sim, monitors = ReplicatedSim(replicated_config()), []
+    sim, monitors = boot_replicated(replicated_config()), []
     driver = sim.node(1).daemon.drbd  # type: ignore[union-attr]
 
     def fail(run: RunOperation, replica: object) -> None:
@@ -286,7 +286,7 @@ def is_asked(sim: ReplicatedSim, node: int) -> bool:
 @pytest.mark.rule("R3")
 @with_and_without_witness
 def test_writes_resume_only_after_the_peer_has_read_back_that_it_is_outdated(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.world.network.cut_replication()
     sim.drbd(1).disconnect()
     sim.until(lambda: is_asked(sim, 2))
@@ -303,7 +303,7 @@ def test_writes_resume_only_after_the_peer_has_read_back_that_it_is_outdated(wit
 
 @pytest.mark.rule("R7")
 def test_answer_to_an_earlier_call_does_not_count() -> None:
-    sim = ReplicatedSim(replicated_config(fencing=False))
+    sim = boot_replicated(replicated_config(fencing=False))
     sim.outdate_node2()
     sim.world.network.heal()
     sim.until(lambda: sim.group(1).replicas[0].state.is_peer_in_sync)
@@ -314,7 +314,7 @@ def test_answer_to_an_earlier_call_does_not_count() -> None:
 
 
 def test_request_is_void_once_its_author_is_lost() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.world.network.cut_replication()
     sim.drbd(1).disconnect()
     sim.until(lambda: is_asked(sim, 2))
@@ -324,7 +324,7 @@ def test_request_is_void_once_its_author_is_lost() -> None:
 
 
 def test_outdating_is_logged_once_if_the_peer_asks_after_the_replica_has_outdated_itself() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.world.network.cut_replication()
     sim.drbd(2).disconnect()
     sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED)
@@ -333,7 +333,7 @@ def test_outdating_is_logged_once_if_the_peer_asks_after_the_replica_has_outdate
 
 
 def test_replica_outdates_itself_if_its_peer_has_no_handler() -> None:
-    sim = ReplicatedSim(replicated_config(), protected=False)
+    sim = boot_replicated(replicated_config(), protected=False)
     sim.cut_replication()
     sim.until(lambda: sim.drbd(2).disk is DiskState.OUTDATED, 5)
 
@@ -341,7 +341,7 @@ def test_replica_outdates_itself_if_its_peer_has_no_handler() -> None:
 @with_and_without_witness
 def test_replica_that_notices_a_power_loss_before_the_deadtime_does_not_outdate_itself(witness: bool) -> None:
     timing = Timing(SECOND, 5 * SECOND, 10 * SECOND, 20 * SECOND, 10 * SECOND)
-    sim = ReplicatedSim(replace(replicated_config(witness=witness), timing=timing))
+    sim = boot_replicated(replace(replicated_config(witness=witness), timing=timing))
     sim.run(5)
     sim.lose(1)
     sim.until(lambda: sim.writers() == [2])
@@ -359,7 +359,7 @@ def test_lost_replica_is_fenced_without_a_restart_of_the_hanging_database(witnes
         replace(one, policy=replace(one.policy, monitor_ns=SECOND, status_ns=SECOND))
         for one in config.groups[0].resources
     )
-    sim = ReplicatedSim(replace(config, groups=(replace(config.groups[0], resources=resources),)))
+    sim = boot_replicated(replace(config, groups=(replace(config.groups[0], resources=resources),)))
     sim.lose(2)
     sim.until(sim.writers)
     assert "fenced" in sim.codes(1) + (sim.codes(3) if witness else [])
@@ -371,7 +371,7 @@ def test_lost_replica_is_fenced_without_a_restart_of_the_hanging_database(witnes
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_replica_whose_daemon_has_left_is_fenced_when_replication_breaks(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.node(2).request_shutdown()
     sim.run(5)
     sim.cut_replication()
@@ -382,7 +382,7 @@ def test_replica_whose_daemon_has_left_is_fenced_when_replication_breaks(witness
 @slow
 @pytest.mark.parametrize("is_off", [False, True])
 def test_replica_that_was_never_heard_is_only_queried(is_off: bool) -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.node(2).kill_hbcored()
     sim.node(1).kill_hbcored()
     sim.node(1).start_hbcored()
@@ -397,7 +397,7 @@ def test_replica_that_was_never_heard_is_only_queried(is_off: bool) -> None:
 @pytest.mark.rule("R2")
 @with_and_without_witness
 def test_replica_that_has_reconnected_since_it_was_fenced_is_fenced_again(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.cut_heartbeats(2)
     sim.lose(2)
     sim.until(sim.writers)
@@ -410,7 +410,7 @@ def test_replica_that_has_reconnected_since_it_was_fenced_is_fenced_again(witnes
 
 @pytest.mark.rule("R2")
 def test_fence_proves_nothing_if_drbd_connects_before_its_result_arrives() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.lose(2)
     sim.until(lambda: sim.state(1).is_being_fenced("node2"))
     for state in (ReplicaState(DiskState.UP_TO_DATE, DiskState.UP_TO_DATE, True, connected=True), sim.drbd(1).state):
@@ -423,7 +423,7 @@ def test_fence_proves_nothing_if_drbd_connects_before_its_result_arrives() -> No
 @pytest.mark.parametrize("witness", [False, True])
 def test_storage_fence_does_not_prove_that_the_replica_is_off(witness: bool) -> None:
     config = replicated_config(witness=witness)
-    sim = ReplicatedSim(replace(config, fencing=tuple(FenceDevice(node, "fence_scsi") for node in config.nodes)))
+    sim = boot_replicated(replace(config, fencing=tuple(FenceDevice(node, "fence_scsi") for node in config.nodes)))
     sim.lose(2)
     sim.run(4)
     assert sim.node(1).run_command("fence", "node2", device=True) == ""
@@ -436,7 +436,7 @@ def test_storage_fence_does_not_prove_that_the_replica_is_off(witness: bool) -> 
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_handler_is_answered_but_nobody_is_fenced_during_maintenance(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     assert sim.node(1).run_command("maintenance-on", group=GROUP) == ""
     sim.run(2)
     sim.outdate_node2()
@@ -451,7 +451,7 @@ def test_handler_is_answered_but_nobody_is_fenced_during_maintenance(witness: bo
 
 @with_and_without_witness
 def test_confirmation_must_be_repeated_after_drbd_has_reconnected(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness, fencing=False))
+    sim = boot_replicated(replicated_config(witness=witness, fencing=False))
     command = Command(CommandVerb.FENCE, "node2")
     sim.cut_heartbeats(2)
     for _ in range(2):
@@ -470,7 +470,7 @@ def test_confirmation_must_be_repeated_after_drbd_has_reconnected(witness: bool)
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_takeover_without_a_fence_device_waits_for_a_confirmation(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness, fencing=False))
+    sim = boot_replicated(replicated_config(witness=witness, fencing=False))
     sim.lose(1)
     assert_never_promoted(sim, 2, Blocker.REPLICA_PEER_UNFENCED)
     confirm_off(sim, 2, "node1")
@@ -483,7 +483,7 @@ def test_takeover_without_a_fence_device_waits_for_a_confirmation(witness: bool)
 @with_and_without_witness
 def test_shutdown_waits_until_the_peer_has_started_the_group(witness: bool) -> None:
     """The peer may revert a promotion if DRBD has disconnected by the time that it reads the result."""
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     for service in sim.volume.users:
         sim.node(2).agents[service] = AgentBehavior(start_ns=2 * SECOND)
     sim.node(1).request_shutdown()
@@ -493,7 +493,7 @@ def test_shutdown_waits_until_the_peer_has_started_the_group(witness: bool) -> N
 
 def test_shutdown_hands_over_to_a_peer_whose_own_release_was_never_accepted() -> None:
     """A release remains unaccepted if it arrives just after the rebooted owner has confirmed its stored ownership."""
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     ownership_transfer.release_ownership(sim.state(2), sim.group(2), sim.node(2).now)
     sim.run(5)
     assert sim.group(2).ownership.released and sim.writers() == [1]
@@ -504,7 +504,7 @@ def test_shutdown_hands_over_to_a_peer_whose_own_release_was_never_accepted() ->
 
 @slow
 def test_shutdown_does_not_wait_long_for_a_promotion_that_hangs() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.node(2).agents[GROUP, f"drbddisk::{VOLUME}"] = AgentBehavior(hanging=frozenset({"start"}))
     sim.node(1).request_shutdown()
     sim.until(lambda: sim.node(1).clean_exit, replication.HANDOVER_WAIT_NS / SECOND + 3)
@@ -515,7 +515,7 @@ def test_shutdown_does_not_wait_long_for_a_promotion_that_hangs() -> None:
 
 @with_and_without_witness
 def test_default_policy_needs_a_confirmed_promotion_after_a_power_loss(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness), protected=False)
+    sim = boot_replicated(replicated_config(witness=witness), protected=False)
     assert sim.node(2).run_command("drbd-promote", group=GROUP) == "promote-not-needed"
     sim.lose(1)
     assert_never_promoted(sim, 2, Blocker.REPLICA_UNCONFIRMED)
@@ -527,7 +527,7 @@ def test_default_policy_needs_a_confirmed_promotion_after_a_power_loss(witness: 
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_outdated_replica_is_promoted_on_command_only_while_the_current_one_is_down(witness: bool) -> None:
-    sim = ReplicatedSim(replicated_config(witness=witness))
+    sim = boot_replicated(replicated_config(witness=witness))
     sim.outdate_node2()
     assert sim.node(2).run_command("drbd-promote", group=GROUP) == "promote-peer-current"
     sim.lose(1)
@@ -539,7 +539,7 @@ def test_outdated_replica_is_promoted_on_command_only_while_the_current_one_is_d
 
 
 def test_permission_to_promote_expires_and_never_applies_to_an_inconsistent_disk() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     sim.outdate_node2()
     sim.lose(1)
     sim.world.fence_devices_fail = True
@@ -561,21 +561,21 @@ def test_permission_to_promote_expires_and_never_applies_to_an_inconsistent_disk
 )
 def test_allowing_stale_data_makes_the_takeover_automatic(witness: bool, protected: bool) -> None:
     config = replicated_config(witness=witness, fencing=witness, stale_data=StaleData.ALLOW)
-    sim = ReplicatedSim(config, protected=protected)
+    sim = boot_replicated(config, protected=protected)
     sim.lose(1)
     sim.until(lambda: sim.writers() == [2])
 
 
 @slow
 def test_allowing_stale_data_does_not_promote_an_outdated_replica() -> None:
-    sim = ReplicatedSim(replicated_config(stale_data=StaleData.ALLOW))
+    sim = boot_replicated(replicated_config(stale_data=StaleData.ALLOW))
     sim.outdate_node2()
     sim.lose(1)
     assert_never_promoted(sim, 2, Blocker.REPLICA_STALE)
 
 
 def test_manual_promotion_beside_a_primary_fails_instead_of_suspending_io_forever() -> None:
-    sim = ReplicatedSim(replicated_config())
+    sim = boot_replicated(replicated_config())
     assert sim.node(1).run_command("maintenance-on", group=GROUP) == ""
     sim.until(lambda: sim.group(1).frozen and sim.group(2).frozen)
     sim.world.network.cut_replication()
