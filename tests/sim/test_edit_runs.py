@@ -12,11 +12,18 @@ from hbcore.model import config_sync
 from tests.sim.scenarios.config_follower import SimConfigFollower, SimFiles
 from tests.sim.scenarios.edit_scenario import EditScenario, run_seed
 from tests.sim.scenarios.edits import ADDRESSES, SERVICES, build_group
+from tests.support.sim.swarm import Swarm
 
 
 @pytest.mark.system
 def test_edits_are_safe_and_the_cluster_converges() -> None:
     assert {seed: result.violations[0] for seed in range(3) if (result := run_seed(seed)).violations} == {}
+
+
+@pytest.mark.system
+def test_start_is_not_advised_while_a_hanging_stop_holds_up_a_change() -> None:
+    seed = 92040
+    assert run_seed(seed, swarm=Swarm(seed)).violations == []
 
 
 def start_cluster(seed: int = 0) -> EditScenario:

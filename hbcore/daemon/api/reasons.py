@@ -210,8 +210,9 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         return [make_message("why-suspended")]
     if group.phase is GroupPhase.STOPPING:
         cause, _ = group.lifecycle.stop_reason
-        is_lifted = cause == Blocker.STOPPED and state.is_wanted(group.name)  # the advice to start it is obsolete
-        reason = coded(f"cause-{cause}") if is_lifted else coded(f"why-{cause}", **args)
+        reason = coded(f"why-{cause}", **args)
+        if cause == Blocker.STOPPED and (state.is_wanted(group.name) or state.is_omitted(group.name)):
+            reason = coded(f"cause-{cause}")  # the advice to start it is obsolete, or would be refused
         stopping = make_message("stopping-because", reason=reason, **args)
         if any(member.stop_failures for member in group.lifecycle.resources):
             return [make_message("why-stop-fails", **args), stopping]
