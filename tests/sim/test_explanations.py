@@ -172,6 +172,18 @@ def test_failover_is_not_advised_for_a_group_that_waits_for_a_stopped_one() -> N
     assert find_violated_rules(world) == set()
 
 
+def test_silent_owner_is_not_said_to_send_heartbeats() -> None:
+    world = start_cluster(build_cluster(2))
+    owner, standby = world.machines
+    owner.power_off()
+    reasons = set()
+    for _ in range(30):
+        world.run(0.02)
+        reasons.update(list_reasons(standby))
+    assert "why-peer-late" in reasons
+    assert "why-one-way" not in reasons
+
+
 def test_last_owner_of_a_pair_names_the_probe_of_its_peer() -> None:
     world = start_cluster(build_cluster(2, exclusive_groups=1))
     world.machines[1].agents["mysqld0", "mysqld"] = AgentBehavior(status_ns=5 * SECOND)

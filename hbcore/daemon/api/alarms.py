@@ -344,8 +344,6 @@ def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
         return
     if code == Blocker.UNPROBED and progress.excuses(group.name):
         return
-    if code == "one-way" and state.peer.is_late(now_ns):
-        return  # the peer has fallen silent, and its last echo expires before the deadtime
     if f"why-{code}" in ALARMS:
         args = build_reason_args(state, group, inputs, now_ns)
         awaits_approval = code in (Blocker.HOME_ABSENT, Blocker.HOME_UNCONFIRMED, Blocker.TAKEOVER_SCHEDULED)

@@ -85,6 +85,7 @@ class Obstacle(StrEnum):
     INITDEAD = "initdead"
     UNREADABLE = "unreadable"
     ONE_WAY = "one-way"
+    PEER_LATE = "peer-late"
     PROBING_ADDRESS = "probing"
     ADDRESS_ANSWERS = "vip-answers"
     ADDRESS_FOREIGN = "vip-foreign"

@@ -352,6 +352,8 @@ def _refine_row_obstacle(
     match row.obstacle:
         case Obstacle.INITDEAD if state.peer.may_be_incompatible:
             return Obstacle.UNREADABLE
+        case Obstacle.ONE_WAY if state.peer.is_late(now_ns):  # its last echo expires before the deadtime
+            return Obstacle.PEER_LATE
         case Obstacle.OWNERSHIP_UNVERIFIED if state.unprobed_nodes(group, now_ns):
             return Obstacle.PEER_PROBING
         case Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):

@@ -423,6 +423,7 @@ MESSAGES: dict[str, str] = {
     "why-unreadable": "not started: {peer} runs an incompatible version of hbcored, and may be running the group",
     "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
+    "why-peer-late": "{peer} is silent, and counts as lost once the deadtime has ended",
     "why-probing": "checking whether its virtual IP is in use",
     # -- Protection levels and gaps ------------------------------------------------------------------------------------
     "level-full": "an exclusive group fails over only after its node is confirmed off",
