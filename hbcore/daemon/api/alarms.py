@@ -208,7 +208,10 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-interface-missing", name, node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:
-        alarm(damaged.code, Path(damaged.path).name, **dict(damaged.args))
+        name = Path(damaged.path).name
+        ack = inputs.acks.get(f"{damaged.code} {name}")
+        if ack is None or ack.at < damaged.at_s:  # the loss is in the past, so no repair could end the alarm
+            alarm(damaged.code, name, **dict(damaged.args))
 
 
 def _add_ping_alarms(state: EngineState, now_ns: int, alarm: RaiseAlarm) -> None:

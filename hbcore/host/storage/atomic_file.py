@@ -76,11 +76,12 @@ class UnreadableFileError(StateFileError):
 
 
 class QuarantinedFile(Struct, frozen=True):
-    """A damaged file that was moved aside, with its old path, its new path and the defect."""
+    """A damaged file that was moved aside, with its old path, its new path, the defect and the Unix time."""
 
     path: str
     moved_to: str
     reason: str
+    at_s: int = 0
 
     @property
     def code(self) -> str:
@@ -164,7 +165,7 @@ def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> t
             if error.errno not in UNWRITABLE_ERRNOS:
                 raise
             moved_to = path
-        return None, QuarantinedFile(str(path), str(moved_to), damage.details["reason"])
+        return None, QuarantinedFile(str(path), str(moved_to), damage.details["reason"], unix_s)
 
 
 def _quarantine(path: Path, unix_s: int) -> Path:

@@ -13,15 +13,15 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
-from collections.abc import MutableMapping
+from collections.abc import Iterable, MutableMapping
 from pathlib import Path
 
 import msgspec
 
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import QuarantinedFile
-from hbcore.model.config import ConfigVersion
-from hbcore.model.effects import StoredState
+from hbcore.model.config import ConfigVersion, GroupDef
+from hbcore.model.effects import StoredGroup, StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 1
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
@@ -41,6 +41,19 @@ def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | N
     """
     stored, quarantined = atomic_file.read_or_quarantine(directory / STATE_FILE, STATE_FORMAT, StoredState, unix_s)
     return stored or StoredState(), quarantined
+
+
+def replace_lost_state(
+    stored: StoredState, groups: Iterable[GroupDef], damaged: Iterable[QuarantinedFile]
+) -> StoredState:
+    """Return `stored`, or the state to start with if it is empty because its file is among the `damaged` ones.
+
+    In that state, each group with manual failover has had an owner. If every node has lost its file, as in an
+    incompatible upgrade, the group would otherwise count as new and start on its preferred node, whose data may be old.
+    """
+    if stored.groups or not any(Path(file.path).name == STATE_FILE for file in damaged):
+        return stored
+    return StoredState(tuple(StoredGroup(group.name, epoch=1) for group in groups if group.has_manual_failover))
 
 
 def save(directory: Path, stored: StoredState) -> None:

@@ -43,8 +43,8 @@ MESSAGES: dict[str, str] = {
     "remedy-pcmk-not-responding": "Run `systemctl status pacemaker corosync` on {node}",
     "remedy-alarm-forced-quorum": "Restore the offline nodes, or replace them with `hbctl node replace`",
     "remedy-record-unwritable": "Make the directory for the records writable ({error})",
-    "remedy-state-damaged": "Check the standbys and the moved and stopped groups, and repeat the commands that were "
-    "lost",
+    "remedy-state-damaged": "Repeat any standby, maintenance, move or stop that was lost. Then end the alarm with "
+    "`hbctl alert ack state.json`",
     "remedy-alarm-watchdog": "Make {device} available to hbcored on {node}",
     "remedy-alarm-restart-would-fail": "Reinstall hbtui on {node}, then run `hbctl system reload`",
     "remedy-alarm-hostname-changed": "Run `hostnamectl set-hostname {node}`",

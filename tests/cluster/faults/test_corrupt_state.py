@@ -100,3 +100,5 @@ def test_restarted_daemon_with_corrupt_state_adopts_running_resources(cluster: C
         assert_nothing_lost(c.report(killed))
     assert "state-damaged" in alarms(c, "node1") and "state-damaged" in event_codes(c, "node1")
     assert len(list(state.glob("state.json.damaged-*"))) == 1
+    assert c.hbctl("node1", "alert", "ack", "state.json").code == 0
+    assert "state-damaged" not in alarms(c, "node1")

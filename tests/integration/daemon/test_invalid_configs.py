@@ -138,9 +138,8 @@ def test_damaged_state_is_set_aside_and_logged_before_any_socket_opens(tmp_path:
     (tmp_path / "state" / name).write_text("{")
     result = run_hbcored(tmp_path, config)
     assert result.code == -signal.SIGSYS, result
-    (line,) = [line for line in result.said.splitlines() if " is corrupt (" in line]
     (backup,) = (tmp_path / "state").glob(f"{name}.damaged-*")
-    assert str(backup) in line and backup.read_text() == "{"
+    assert result.said.count(str(backup)) == 1 and backup.read_text() == "{"
     assert "incarnation.json" in result.left
 
 

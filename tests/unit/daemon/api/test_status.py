@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.lvs import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.alarm_summary import summarize
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
@@ -19,6 +20,8 @@ from hbcore.daemon.uptime import LocalUptime
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
+from hbcore.history.event_log import ALARM_ACK_CODE
+from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.model.config import FenceDevice
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
@@ -71,6 +74,16 @@ def test_failed_fence_device_prevents_fencing_only_without_a_working_fallback(
     alarms = [alarm for alarm in build_status(node.engine, inputs, node.now).alarms if "fence" in alarm.code]
     assert {alarm.code for alarm in alarms} == {expected}
     assert summarize(alarms) == AlarmFlag.FENCE_DEVICE
+
+
+@pytest.mark.parametrize(("acknowledged_at", "remains"), [(99.0, True), (101.0, False)])
+def test_only_a_later_acknowledgment_ends_the_alarm_of_a_damaged_file(acknowledged_at: float, remains: bool) -> None:
+    node = owner_node()
+    damaged = QuarantinedFile("/state.json", "/state.json.damaged", "checksum", at_s=100)
+    ack = ClusterEvent(id=1, at=acknowledged_at, node="node2", code=ALARM_ACK_CODE, text="")
+    inputs = StatusInputs(damaged_files=[damaged], acks={"state-damaged state.json": ack})
+    codes = [alarm.code for alarm in build_status(node.engine, inputs, node.now).alarms]
+    assert ("state-damaged" in codes) is remains
 
 
 @pytest.mark.parametrize("agent", ["fence_sbd", "fence_scsi"])

@@ -10,6 +10,8 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.config_forecast import ProposedGroups, forecast_change
+from hbcore.host.storage import node_state
+from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, ConfigVersion, Timing
 from hbcore.model.effects import StoredState
@@ -127,6 +129,21 @@ def test_home_that_is_rebuilt_from_older_files_declines_a_group_that_they_lack()
     assert sim.owners(APP) == []
     command(sim, 1, "group-move", "node2", APP)
     assert sim.owners(APP) == ["node2"]
+
+
+@both_modes
+def test_group_is_not_new_after_every_node_has_lost_its_state_file(nodes: int) -> None:
+    sim = start_on_node2(nodes)
+    damaged = [QuarantinedFile("state.json", "state.json.damaged", "checksum")]
+    for machine in sim.world.machines:
+        machine.power_off()
+        machine.kernel.stored = node_state.replace_lost_state(StoredState(), sim.world.config.groups, damaged)
+    for number in range(1, nodes + 1):
+        boot(sim, number)
+    sim.run(5)
+    assert_waits(sim, 1, "why-no-home")
+    command(sim, 1, "group-move", "node2")
+    assert sim.owners() == ["node2"]
 
 
 @pytest.mark.parametrize("verb", ["group-start", "takeover"])
