@@ -898,6 +898,8 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
     if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
         ignored |= CONSTRAINT_BLOCKERS
     for group in groups:
+        if node not in group.definition.prefer:  # a witness reports only that it is not ready, which is ignored here
+            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=Blocker.WITNESS)
         reason = eligibility.find_blocker(unbound, node, group, now_ns, ignored)
         if reason == Blocker.STARTED_ALONE:  # unlike the other reasons, it concerns the peer
             raise CommandRefusedError("why-started-alone", node=node, peer=state.peer.name)

@@ -381,3 +381,10 @@ def test_refusal_of_a_lone_start_names_the_peer_to_confirm_off() -> None:
     command(sim, 1, "fence", "node2", "")
     command(sim, 1, "group-start")
     assert sim.owners() == ["node1"]
+
+
+def test_failover_to_the_witness_is_refused() -> None:
+    sim = start_on_node2(3)
+    sim.node(2).power_off()
+    sim.run(3)
+    assert sim.node(1).run_command("group-move", "node3", WEB) == "cannot-move"
