@@ -690,12 +690,12 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
         has_successor or reason in FINAL_LOSSES or state.membership.leaving
     )
     if group.is_owner and (release_due or not select_policy(state).OWNS_STOPPED_GROUPS):
-        _release(state, group, now_ns)
+        _release(state, group, now_ns, is_handover=lifecycle.after_stop is not AfterStop.KEEP)
 
 
-def _release(state: EngineState, group: Group, now_ns: int) -> None:
+def _release(state: EngineState, group: Group, now_ns: int, *, is_handover: bool = True) -> None:
     assert group.lifecycle.stopped, "a group must be stopped before it is released"
-    select_policy(state).release(state, group, now_ns)
+    select_policy(state).release(state, group, now_ns, is_handover=is_handover)
     group.failback.record_release()
     home.revoke_confirmation(state, group)
 

@@ -84,8 +84,11 @@ class OwnershipPolicy(Protocol):
     def withdraw_claim(self, state: EngineState, group: Group, now_ns: int) -> None:
         """Stop trying to acquire a group that this node does not own."""
 
-    def release(self, state: EngineState, group: Group, now_ns: int) -> None:
-        """Give up the ownership of a group that has stopped completely."""
+    def release(self, state: EngineState, group: Group, now_ns: int, *, is_handover: bool) -> None:
+        """Give up the ownership of a group that has stopped completely.
+
+        `is_handover` is False if the only reason is that stopped groups have no owner. It may then start here again.
+        """
 
     def forfeit(self, state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
         """Give up ownership of a group that the pulse process released while the daemon was unresponsive.

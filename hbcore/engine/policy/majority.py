@@ -33,7 +33,7 @@ LEASE_LOSS = OwnershipLoss.NO_QUORUM
 CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbeat and its echo
 DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
-HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
+HOLD_OFF_DEADTIMES = 2  # a node that hands a group over waits for this long for another one to start it
 # These end at about the same time on all nodes, so the target's head start begins when they end.
 SHARED_BLOCKERS = (Blocker.CHECK_PENDING, Blocker.STOPPED, Blocker.OMITTED, Blocker.AFTER, Blocker.UNPROBED)
 # While a new group waits for these, the nodes are still loading, inspecting or probing its definition.
@@ -122,10 +122,10 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.return_to_idle_or_found(now_ns)
 
 
-def release(state: EngineState, group: Group, now_ns: int) -> None:
+def release(state: EngineState, group: Group, now_ns: int, *, is_handover: bool) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
-    if not state.is_enabled(group.name):  # this is no handover, so it may start here again
+    if not is_handover or not state.is_enabled(group.name):
         return
     if not group.checks.failing:  # such a node defers to healthy ones anyway, and is needed if they fail too
         group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
@@ -184,6 +184,8 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
         # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
         # The epoch also tells a suspended owner that it was replaced, even if this peer is lost by then.
         group.ownership.lose(max(group.ownership.epoch, report.epoch))
+        if report.state is GroupRunState.STARTED:  # a handover has ended, so this node may succeed that peer
+            group.election.hold_off_until_ns = 0
 
 
 def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:

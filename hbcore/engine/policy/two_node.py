@@ -75,7 +75,7 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.return_to_idle_or_found(now_ns)
 
 
-def release(state: EngineState, group: Group, now_ns: int) -> None:
+def release(state: EngineState, group: Group, now_ns: int, *, is_handover: bool) -> None:
     ownership_transfer.release_ownership(state, group, now_ns)
 
 

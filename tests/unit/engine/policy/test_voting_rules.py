@@ -498,3 +498,34 @@ def test_frozen_instance_is_not_adopted_on_the_election_from_before_the_maintena
     cluster.report(vote="node1")
     cluster.run(100)
     assert cluster.group.is_owner
+
+
+# -- After a stop ------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("has_started", [True, False], ids=["successor has started", "successor has not"])
+def test_former_owner_claims_at_once_only_after_its_handover_has_ended(has_started: bool) -> None:
+    cluster = elected_owner(WEB)
+    cluster.command(CommandVerb.STANDBY, "node1")
+    cluster.report(**IDLE)
+    cluster.command(CommandVerb.ONLINE, "node1")
+    cluster.report_running("node2", epoch=2)
+    cluster.report("node2", state=GroupRunState.STARTED if has_started else GroupRunState.STARTING)
+    cluster.run(100)
+    assert cluster.vote == "node2"
+    cluster.report("node2", **IDLE)
+    cluster.leave("node2")
+    cluster.run(100)
+    assert cluster.vote == ("node1" if has_started else "")
+
+
+def test_group_that_is_started_during_its_stop_is_claimed_at_once() -> None:
+    cluster = elected_owner(WEB)
+    cluster.hanging.add("stop")
+    cluster.command(CommandVerb.STOP, group=cluster.group.name)
+    cluster.command(CommandVerb.START, group=cluster.group.name)
+    cluster.finish_operations()
+    assert not cluster.running
+    cluster.report(**IDLE)
+    cluster.run(200)
+    assert cluster.vote == "node1"
