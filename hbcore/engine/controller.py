@@ -271,7 +271,9 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         # A failure expires only while the group is stopped.
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
-    if _find_start_obstacle(state, group, now_ns):
+    if obstacle := _find_start_obstacle(state, group, now_ns):
+        if group.phase is GroupPhase.FOUND and obstacle == Blocker.STANDBY_HERE:  # it would stay unmonitored
+            group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, obstacle)
         return
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.

@@ -244,7 +244,7 @@ def test_group_that_failed_to_start_is_stopped_only_once() -> None:
 
 
 @pytest.mark.parametrize("is_complete", [True, False])
-def test_new_daemon_in_standby_adopts_only_a_complete_group(is_complete: bool) -> None:
+def test_new_daemon_in_standby_adopts_a_complete_group_and_stops_any_other(is_complete: bool) -> None:
     cluster = owner()
     if not is_complete:
         cluster.running.discard("httpd")
@@ -255,7 +255,7 @@ def test_new_daemon_in_standby_adopts_only_a_complete_group(is_complete: bool) -
     cluster.report(ready=False)
     cluster.run(100)
     cluster.finish_operations()
-    assert cluster.group.phase is (GroupPhase.RUNNING if is_complete else GroupPhase.FOUND)
+    assert cluster.group.phase is (GroupPhase.RUNNING if is_complete else GroupPhase.IDLE)
 
 
 def test_new_daemon_does_not_adopt_a_group_whose_script_is_missing() -> None:
