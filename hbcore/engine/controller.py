@@ -22,7 +22,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import reconcile
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker, Obstacle
+from hbcore.engine.groups.blockers import AWAITS_OTHER_NODES, CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     ACTIVE_PHASES,
@@ -92,12 +92,7 @@ def find_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     if group.phase is GroupPhase.PROBING:
         return group.environment.problem or Obstacle.PROBING_RESOURCES
     if not group.is_owner:
-        obstacle = select_policy(state).find_ownership_obstacle(state, group, now_ns)
-        if obstacle == Obstacle.NEEDS_PROOF:
-            return fencing.find_proof_obstacle(state, group, now_ns)
-        if obstacle == Obstacle.LEFT_TO_PEER:
-            return fencing.find_failed_stop_obstacle(state, group, now_ns) or obstacle
-        return obstacle
+        return _find_takeover_obstacle(state, group, now_ns)
     if group.phase in UNSTARTED_PHASES:
         if _must_wait_for_maintenance(state, group, now_ns):
             return Blocker.MAINTENANCE
@@ -106,6 +101,17 @@ def find_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     if group.phase is GroupPhase.STARTING or group.lifecycle.needs_recovery:
         return _find_resource_obstacle(state, group, now_ns)
     return ""
+
+
+def _find_takeover_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    obstacle = select_policy(state).find_ownership_obstacle(state, group, now_ns)
+    if obstacle == Obstacle.NEEDS_PROOF:
+        obstacle = fencing.find_proof_obstacle(state, group, now_ns)
+    elif obstacle == Obstacle.LEFT_TO_PEER:
+        obstacle = fencing.find_failed_stop_obstacle(state, group, now_ns) or obstacle
+    if obstacle in AWAITS_OTHER_NODES and state.is_enabled(group.name):  # those neither fence nor start before this
+        return eligibility.find_failover_blocker(state, group, now_ns) or obstacle
+    return obstacle
 
 
 def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:

@@ -10,7 +10,7 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import GroupState
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine import controller, reconcile
-from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, Blocker, Obstacle
+from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -46,15 +46,6 @@ TAKEOVER_PROGRESS_CODES = (
     "why-probing",
     "why-left-to-peer",
     "why-fencing-no-successor",
-)
-_AWAITS_OTHER_NODES = (
-    Blocker.WITNESS,
-    Obstacle.LEFT_TO_PEER,
-    Obstacle.FENCING,
-    Obstacle.GRACE_PERIOD,
-    Obstacle.NEEDS_PROOF,
-    Obstacle.NO_SUCCESSOR,
-    Obstacle.SUCCESSORS_IN_STANDBY,
 )
 
 
@@ -282,12 +273,6 @@ def explain_leader_checks(group: Group) -> list[Message]:
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code of the engine's obstacle, or of a more specific message for it."""
     code = controller.find_obstacle(state, group, now_ns)
-    # No node is fenced for a group whose takeover has to wait.
-    if code in _AWAITS_OTHER_NODES and state.is_enabled(group.name):
-        if delayed_takeover.is_waiting(state, group, now_ns):
-            return Blocker.TAKEOVER_SCHEDULED
-        if (blocker := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
-            return blocker
     is_unproven = code in (Obstacle.ADDRESS_ANSWERS, Obstacle.HOST_ANSWERS, Obstacle.NEEDS_PROOF)
     if is_unproven and any(has_left_blocked(state, peer, group, now_ns) for peer in state.peers.values()):
         return "left-blocked"

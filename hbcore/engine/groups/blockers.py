@@ -162,3 +162,15 @@ REPLICA_BLOCKERS = frozenset(
 FOLLOWER_BLOCKERS = frozenset({Blocker.NOT_LEADER, Blocker.PEER_NOT_LEADER})  # removed by the service's own election
 STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
 FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group cleanup`
+# This node waits for another one to start the group, or to fence its owner.
+AWAITS_OTHER_NODES = frozenset(
+    {
+        Blocker.WITNESS,
+        Obstacle.LEFT_TO_PEER,
+        Obstacle.FENCING,
+        Obstacle.GRACE_PERIOD,
+        Obstacle.NEEDS_PROOF,
+        Obstacle.NO_SUCCESSOR,
+        Obstacle.SUCCESSORS_IN_STANDBY,
+    }
+)

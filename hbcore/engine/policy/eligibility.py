@@ -6,6 +6,7 @@ from collections.abc import Container, Iterator
 from itertools import chain
 
 from hbcore.engine.groups.blockers import (
+    APPROVAL_BLOCKERS,
     CONSTRAINT_BLOCKERS,
     REPLICA_BLOCKERS,
     STANDBY_BLOCKERS,
@@ -44,6 +45,12 @@ def find_local_blocker(state: EngineState, group: Group, now_ns: int, ignore: Co
 def find_move_blocker(state: EngineState, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
     """Like `find_blocker`, for the target of a move that is not a last resort. It must also be healthy."""
     return find_blocker(state, node, group, now_ns, ignore) or health.find_target_blocker(state, group, node)
+
+
+def find_failover_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code with which the group's `failover` setting keeps it from starting on every node, or ""."""
+    blockers = _node_blockers(state, state.node_name, group, now_ns)
+    return next((code for code in blockers if code in APPROVAL_BLOCKERS or code == Blocker.TAKEOVER_SCHEDULED), "")
 
 
 def find_peer_blocker(state: EngineState, group: Group, now_ns: int) -> str:
