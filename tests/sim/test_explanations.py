@@ -9,6 +9,7 @@ from hbcore.api.analysis import incidents
 from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.engine import controller
 from hbcore.model.config import SECOND, ClusterConfig
+from tests.support.daemon.advice import Advice, iter_advice
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -169,6 +170,20 @@ def test_failover_is_not_advised_for_a_group_that_waits_for_a_stopped_one() -> N
     world.machines[owner].power_off()
     world.run(2)
     assert list_reasons(world.machines[owner - 1])[0] == "why-home-absent"
+    assert find_violated_rules(world) == set()
+
+
+@pytest.mark.system
+def test_witness_advises_confirming_on_a_server() -> None:
+    """The server probes in vain only if it knows the owner's address, which a restart of pulse loses."""
+    world = start_cluster(build_cluster(3, witnesses=1, exclusive_groups=1))
+    owner, standby, witness = world.machines
+    owner.power_off()
+    standby.kill_pulse()
+    world.run(5)
+    status = status_of(witness)
+    assert status is not None
+    assert Advice(f"fence confirm {owner.name}", "step-on-server", standby.name) in iter_advice(status)
     assert find_violated_rules(world) == set()
 
 

@@ -729,8 +729,15 @@ class _Narrator:
     ) -> NextAction:
         if action is not None:
             command = format_action(action, self._status.display_names)
-        text = _to_message(coded(f"step-{step}", **args))
-        return NextAction(text=text, command=command, action=action, view=view)
+        text = coded(f"step-{step}", **args)
+        if action is not None and action.verb == "fence" and self._cluster.nodes[self._status.node].witness:
+            # A witness has no fence devices, and cannot probe the node.
+            servers = [node.name for node in self._status.nodes if not node.witness and node.contact == "two-way"]
+            if not servers:
+                return self._advise("restore-nodes", view=view, node=args["node"])
+            text = coded("step-on-server", step=text, command=command, node=servers[0])
+            return NextAction(text=_to_message(text), view=view)
+        return NextAction(text=_to_message(text), command=command, action=action, view=view)
 
     def _advise_on_override(self, story: _Story) -> NextAction | None:
         """Return how to lift a standby or ban that keeps one of the groups down. The view remains the story's."""

@@ -30,7 +30,7 @@ from hbcore.daemon.config_progress import add_version_alarms
 from hbcore.daemon.drivers.fencing import has_working_device
 from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import STALE_DATA_BLOCKERS, Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -39,7 +39,7 @@ from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator import planner
-from hbcore.engine.policy import admission, dependents, health, home
+from hbcore.engine.policy import admission, dependents, eligibility, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
 from hbcore.messages.coded_text import coded, get_argument, join_reasons
@@ -491,7 +491,8 @@ def _add_replication_alarms(
     if reason := explain_missing_replica(state, group, inputs, now_ns):
         display_name = group.definition.display_name
         text = reason.coded
-        if reason.code in ("why-replica-stale", "why-replica-unverified"):
+        may_be_stale = reason.code.removeprefix("why-") in STALE_DATA_BLOCKERS
+        if may_be_stale and not eligibility.find_promotion_blocker(state, group, now_ns):
             text = coded("drbd-or-promote", reason=text, group=display_name, node=get_argument(text, "replica_node"))
         alarm("alarm-drbd-no-eligible-node", group.name, group=display_name, reason=text)
 

@@ -19,7 +19,6 @@ from hbcore.engine.groups.blockers import (
     CONSTRAINT_BLOCKERS,
     FAILURE_BLOCKERS,
     NOT_STOPPED_BLOCKERS,
-    STALE_DATA_BLOCKERS,
     STANDBY_BLOCKERS,
     Blocker,
 )
@@ -1345,9 +1344,7 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         raise CommandRefusedError("promote-not-needed", group=group.name, node=node)
     if state.running_node(group.name, now_ns) == other or not eligibility.find_blocker(state, other, group, now_ns):
         raise CommandRefusedError("promote-peer-current", group=group.name, other=other)
-    if reason := eligibility.find_local_blocker(
-        state, group, now_ns, ignore={*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS, Blocker.STARTED_ALONE}
-    ):
+    if reason := eligibility.find_promotion_blocker(state, group, now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"

@@ -8,7 +8,9 @@ from itertools import chain
 from hbcore.engine.groups.blockers import (
     APPROVAL_BLOCKERS,
     CONSTRAINT_BLOCKERS,
+    NOT_STOPPED_BLOCKERS,
     REPLICA_BLOCKERS,
+    STALE_DATA_BLOCKERS,
     STANDBY_BLOCKERS,
     START_ONLY_BLOCKERS,
     Blocker,
@@ -51,6 +53,13 @@ def find_failover_blocker(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code with which the group's `failover` setting keeps it from starting on every node, or ""."""
     blockers = _node_blockers(state, state.node_name, group, now_ns)
     return next((code for code in blockers if code in APPROVAL_BLOCKERS or code == Blocker.TAKEOVER_SCHEDULED), "")
+
+
+def find_promotion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    """Like `find_local_blocker`, without what `hbctl drbd promote` lifts, or what ends once the peer is off."""
+    unbound = home.assume_unbound(state, [group.name])
+    ignored = {*STALE_DATA_BLOCKERS, *NOT_STOPPED_BLOCKERS, Blocker.STARTED_ALONE}
+    return find_local_blocker(unbound, group, now_ns, ignored)
 
 
 def find_peer_blocker(state: EngineState, group: Group, now_ns: int) -> str:

@@ -9,8 +9,8 @@ MESSAGES: dict[str, str] = {
     "copy. It must reconnect to {partner_node} and resync",
     "why-replica-unverified": "the DRBD replica on {replica_node} may be stale: it has not been compared with that of "
     "{partner_node} since it was attached. It must reconnect to {partner_node}",
-    "why-replica-unconfirmed": "DRBD's configuration cannot rule out that the replica on {replica_node} is stale. To "
-    "promote it anyway, run `hbctl drbd promote {group}` on {replica_node}",
+    "why-replica-unconfirmed": "DRBD's configuration cannot rule out that the replica on {replica_node} is stale. It "
+    "must reconnect to {partner_node}",
     "why-replica-peer-unfenced": "the DRBD replica on {replica_node} may be promoted only once {partner_node} is off, "
     "and there is no power fence device for it. If it is off, run `hbctl fence confirm {partner_node}`",
     "why-peer-replica-not-in-sync": "the DRBD replica on {peer} is disconnected or not UpToDate",

@@ -287,8 +287,7 @@ MESSAGES: dict[str, str] = {
     "why-vip-answers": "no failover: {peer} sends no heartbeats, but MAC {holder} still answers for {ip}",
     "why-no-majority": "cannot run on {node}: no quorum",
     "why-vote-pending": "cannot run on {node} yet: hbcored has just started and must wait briefly before it can vote",
-    "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, "
-    "then run `hbctl fence confirm {previous_owner}`",
+    "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it",
     "why-isolated-here": "{node} cannot reach the group's ping node or gateway, but another node can",
     "why-no-carrier": "one of its interfaces has no carrier on {node}",
     "cause-no-carrier": "interface lost carrier",

@@ -29,6 +29,7 @@ MESSAGES: dict[str, str] = {
     "remedy-why-home-unconfirmed": "If {home} has the latest data: `hbctl group start {group}`",
     "remedy-why-no-home": "Name the node with the latest data: `hbctl group move {group} NODE`",
     "remedy-why-takeover-scheduled": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-waits-for-fencing": "Verify that it is off, then run `hbctl fence confirm {previous_owner}`",
     "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
     "remedy-maintenance-owner-lost": "Start hbcored on {node}. If the machine is off, a failover needs `hbctl fence "
     "confirm` and `hbctl maintenance off`",

@@ -15,9 +15,10 @@ from hbcore.api.analysis.cluster_view import PeerStatus, merge_statuses
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.operator import planner, repetition
-from hbcore.engine.policy import admission
+from hbcore.engine.policy import admission, maintenance
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import SECOND, GroupDef
+from hbcore.model.effects import RecordStage
 from tests.support.daemon.advice import Advice, is_unexplained, iter_advice
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
@@ -115,7 +116,7 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
     match code.removeprefix("why-"):
         case Blocker.AFTER:
             awaited = [other for other in machine.config.groups if other.name in group.starts_after]
-            is_down = any(not any(is_known_to_serve(one, other) for one in members) for other in awaited)
+            is_down = any(not any(_has_started(one, other) for one in members) for other in awaited)
             # A group that is stopping keeps serving while its own stop, or that of a dependent, is held up.
             related = {other.name for other in machine.config.groups if other in awaited or other.ordered_primary}
             stops = {run.group for node in records for run in node.operations.values() if run.operation == "stop"}
@@ -147,6 +148,8 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return is_split
         case Blocker.ACTIVE_ELSEWHERE:
             return is_split or has_remains
+        case maintenance.DUPLICATE:
+            return is_split or sum(_has_any_resource(one, group) for one in members) > 1
         case Obstacle.CLAIMING | Obstacle.CATCHING_UP | Obstacle.OWNERSHIP_UNVERIFIED | Obstacle.PROBING_ADDRESS:
             return is_noisy(world) or not all(map(has_working_disk, members))  # these take a few heartbeats
         case Obstacle.LEFT_TO_PEER | Obstacle.TOO_FEW_VOTES | Blocker.WITNESS | Blocker.UNPROBED:
@@ -154,6 +157,18 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
     # Any other reason needs some fault or command that keeps the group from one of its nodes.
     servers = [one for one in members if one.name in group.prefer]
     return is_disturbed or not all(strict.liveness.can_run(one, group) for one in servers)
+
+
+def _has_started(machine: SimMachine, group: GroupDef) -> bool:
+    """True if the machine serves the group, and no crash has interrupted the start of one of its resources."""
+    record = machine.kernel.records.get(group.name)
+    is_interrupted = record is not None and any(one.stage is RecordStage.STARTING for one in record.resources)
+    return is_known_to_serve(machine, group) and not is_interrupted
+
+
+def _has_any_resource(machine: SimMachine, group: GroupDef) -> bool:
+    has_service = any(name == group.name for name, _ in machine.kernel.services)
+    return has_service or any(address.ip in machine.kernel.addresses for address in group.addresses)
 
 
 # -- R2 ----------------------------------------------------------------------------------------------------------------
