@@ -161,6 +161,19 @@ def test_cleanup_is_not_advised_during_maintenance() -> None:
 
 
 @pytest.mark.system
+def test_cleanup_is_not_advised_while_a_maintenance_waits_for_a_failing_stop() -> None:
+    config = build_cluster(3)
+    (group,) = config.groups
+    world = start_cluster(config)
+    owner = world.machines[0]
+    owner.agents[group.name, group.resources[-1].name] = AgentBehavior(failing=frozenset({"stop"}))
+    run_command(world, "standby", owner.name)
+    run_command(world, "maintenance-on")
+    assert find_violated_rules(world) == set()
+    assert list_reasons(owner) == ["maintenance-pending"]
+
+
+@pytest.mark.system
 def test_failover_is_not_advised_for_a_group_that_waits_for_a_stopped_one() -> None:
     config = with_takeover_delay(with_constraint(build_cluster(3, groups=2), "starts_after"))
     first, last = config.groups

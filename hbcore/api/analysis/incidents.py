@@ -769,8 +769,10 @@ class _Narrator:
         return replace(story.action, text=_to_message(text), command=command, action=action)
 
     def _is_refused_in_maintenance(self, story: _Story, action: NextAction) -> bool:
-        """True if the action is a command for a group in maintenance, other than the cleanup of a failed stop."""
-        if action.action is None or self._status.is_pacemaker or story.kind == "stop-failed":
+        """True if the action is a command for a group in maintenance, other than the cleanup of a blocked one."""
+        if action.action is None or self._status.is_pacemaker:
+            return False
+        if story.kind == "stop-failed" and "why-stop-fails" not in self._codes:  # otherwise the stop is being retried
             return False
         group = self._cluster.groups.get(action.action.group or "")
         return group is not None and group.maintenance != "off"

@@ -323,6 +323,18 @@ def test_promotion_that_waits_for_the_peer_is_critical_until_it_ends() -> None:
     assert "alarm-drbd-promotion-waits" not in list_alarms(cluster.status(1))
 
 
+@pytest.mark.system
+def test_promotion_is_not_advised_on_a_node_in_standby() -> None:
+    cluster = boot_cluster()
+    assert cluster.machine(1).run_command("standby", "node2") == ""
+    cluster.outdate_node2()
+    cluster.machine(1).power_off()
+    cluster.world.run(20)
+    assert "hbctl drbd promote" not in list_alarms(cluster.status(2))["alarm-drbd-no-eligible-node"]
+    assert cluster.machine(2).run_command("online", "node2") == ""
+    assert "hbctl drbd promote" in list_alarms(cluster.status(2))["alarm-drbd-no-eligible-node"]
+
+
 def test_lost_replica_node_is_one_incident() -> None:
     cluster = boot_cluster()
     cluster.machine(2).power_off()
