@@ -167,10 +167,12 @@ def test_cleanup_is_not_advised_while_a_maintenance_waits_for_a_failing_stop() -
     world = start_cluster(config)
     owner = world.machines[0]
     owner.agents[group.name, group.resources[-1].name] = AgentBehavior(failing=frozenset({"stop"}))
-    run_command(world, "standby", owner.name)
-    run_command(world, "maintenance-on")
+    assert world.machines[1].run_command("maintenance-on") == ""
+    assert owner.run_command("group-stop", group=group.name) == ""  # it has not heard of the maintenance yet
+    world.run(3)
+    status = status_of(owner)
+    assert status is not None and "why-stop-fails" in {alarm.code for alarm in status.alarms}
     assert find_violated_rules(world) == set()
-    assert list_reasons(owner) == ["maintenance-pending"]
 
 
 @pytest.mark.system
@@ -187,16 +189,17 @@ def test_failover_is_not_advised_for_a_group_that_waits_for_a_stopped_one() -> N
 
 
 @pytest.mark.system
-def test_witness_advises_confirming_on_a_server() -> None:
+def test_witness_refers_to_a_server_for_a_confirmation() -> None:
     """The server probes in vain only if it knows the owner's address, which a restart of pulse loses."""
-    world = start_cluster(build_cluster(3, witnesses=1, exclusive_groups=1))
+    config = build_cluster(3, witnesses=1, exclusive_groups=1)
+    world = start_cluster(config)
     owner, standby, witness = world.machines
     owner.power_off()
     standby.kill_pulse()
-    world.run(5)
+    world.run(config.timing.initdead_ns / SECOND)
     status = status_of(witness)
     assert status is not None
-    assert Advice(f"fence confirm {owner.name}", "step-on-server", standby.name) in iter_advice(status)
+    assert Advice("status", "step-ask-peer", standby.name) in iter_advice(status)
     assert find_violated_rules(world) == set()
 
 

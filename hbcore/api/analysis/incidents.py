@@ -729,15 +729,8 @@ class _Narrator:
     ) -> NextAction:
         if action is not None:
             command = format_action(action, self._status.display_names)
-        text = coded(f"step-{step}", **args)
-        if action is not None and action.verb == "fence" and self._cluster.nodes[self._status.node].witness:
-            # A witness has no fence devices, and cannot probe the node.
-            servers = [node.name for node in self._status.nodes if not node.witness and node.contact == "two-way"]
-            if not servers:
-                return self._advise("restore-nodes", view=view, node=args["node"])
-            text = coded("step-on-server", step=text, command=command, node=servers[0])
-            return NextAction(text=_to_message(text), view=view)
-        return NextAction(text=_to_message(text), command=command, action=action, view=view)
+        text = _to_message(coded(f"step-{step}", **args))
+        return NextAction(text=text, command=command, action=action, view=view)
 
     def _advise_on_override(self, story: _Story) -> NextAction | None:
         """Return how to lift a standby or ban that keeps one of the groups down. The view remains the story's."""
@@ -1061,7 +1054,7 @@ class _Narrator:
         if self._has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
         if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:
-            return advice
+            return self._refer_to_server(node) if self._cluster.nodes[self._status.node].witness else advice
         if running := [name for name in draft.lost if name not in self._silent_nodes]:
             return self._advise("repair-network", view="links", node=", ".join(running))
         if kind == "no-quorum":
@@ -1069,6 +1062,13 @@ class _Narrator:
                 return self._advise("restore-or-force", action=Action(verb="force-quorum"), node=node)
             return self._advise("restore-nodes", node=node)
         return self._advise_on_silent_nodes(kind, node)
+
+    def _refer_to_server(self, lost_nodes: str) -> NextAction:
+        """Return a witness's advice in place of fencing. It has no fence devices, and cannot probe a node."""
+        for node in self._status.nodes:
+            if not node.witness and node.contact == "two-way":
+                return self._advise("ask-peer", node=node.name)
+        return self._advise("restore-nodes", node=lost_nodes)
 
     def _may_force_quorum(self) -> bool:
         """True if forcing quorum may be offered. A node that has just started knows nothing about the others."""

@@ -152,7 +152,6 @@ MESSAGES: dict[str, str] = {
     "step-repair-network": "Repair the network to {node}: the other side is still running",
     "step-firewall": "Allow heartbeats in the firewalls of {node} and its peers",
     "step-on-node": "On {node}: {reason}",
-    "step-on-server": "{step}: run `{command}` on {node}",
     "step-restore-nodes": "Bring back {node}: check power and network",
     "step-restore-or-force": "Bring back {node}. Only if they are off for good, force quorum",
     "step-restore-or-confirm": "Bring back {node}, or make sure that it is powered off and confirm that",
