@@ -278,7 +278,8 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, Blocker.FAILED_HERE)
         return
     if obstacle := _find_start_obstacle(state, group, now_ns):
-        if group.phase is GroupPhase.FOUND and obstacle == Blocker.STANDBY_HERE:  # it would stay unmonitored
+        # A partial group or a stray copy cannot be adopted in standby, so it would stay unmonitored.
+        if group.phase is GroupPhase.FOUND and obstacle == Blocker.STANDBY_HERE and not group.has_kept_running:
             group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, obstacle)
         return
     if group.phase is GroupPhase.FOUND:

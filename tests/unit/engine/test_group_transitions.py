@@ -258,6 +258,22 @@ def test_new_daemon_in_standby_adopts_a_complete_group_and_stops_any_other(is_co
     assert cluster.group.phase is (GroupPhase.RUNNING if is_complete else GroupPhase.IDLE)
 
 
+@pytest.mark.parametrize("problem", [SCRIPT_MISSING, Blocker.HOST_NOT_INSPECTED])
+def test_new_daemon_in_standby_does_not_stop_a_complete_group_that_it_cannot_adopt_yet(problem: str) -> None:
+    cluster = owner()
+    cluster.report(ready=False)
+    cluster.hanging.add("status")
+    cluster.restart()
+    cluster.run(100)
+    cluster.command(CommandVerb.STANDBY, "node1")
+    cluster.inspect_host(problem=problem)
+    cluster.finish_operations()
+    assert cluster.obstacle == Blocker.STANDBY_HERE
+    cluster.inspect_host()
+    assert cluster.group.phase is GroupPhase.RUNNING
+    assert not cluster.resources_run("stop")
+
+
 def test_new_daemon_does_not_adopt_a_group_whose_script_is_missing() -> None:
     cluster = owner()
     cluster.report(ready=False)
