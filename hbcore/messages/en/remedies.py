@@ -139,6 +139,8 @@ MESSAGES: dict[str, str] = {
     "remedy-maintenance-pending": "Do not touch the service. Confirm a node that is off with `hbctl fence confirm "
     "NODE`",
     # DRBD
+    "remedy-why-replica-unconfirmed": "To promote it anyway, run `hbctl drbd promote {group}` on {replica_node} while "
+    "that node is not in standby",
     "remedy-alarm-drbd-split-brain": "Choose the copy to keep with `hbctl drbd recover {group}`",
     "remedy-alarm-drbd-no-data": "Check the disk and the replication link",
     "remedy-alarm-drbd-disconnected": "Check the replication link, and DRBD on {peer}",

@@ -362,4 +362,6 @@ def test_every_node_forecasts_whether_failover_needs_an_operator(
         assert evaluate_health(status).state == "ok"
         (effect,) = cluster.plan(number, Action(verb="if-off", node="node1")).effects
         assert effect.kind == ("blocked" if blocker else "move") and effect.message is not None
-        assert not blocker or effect.message.text == explain(blocker, replica_node="node2", partner_node="node1")
+        if blocker:
+            assert effect.message.text.startswith(explain(blocker, replica_node="node2", partner_node="node1"))
+            assert "`hbctl " in effect.message.text
