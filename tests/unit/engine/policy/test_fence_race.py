@@ -92,6 +92,22 @@ def test_owner_fences_a_standby_that_has_stopped_hearing_it() -> None:
     assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
 
 
+@pytest.mark.parametrize("verb", ["standby", "maintenance-on"])
+def test_owner_fences_a_deaf_standby_that_may_not_take_over_yet(verb: str) -> None:
+    """If it were spared, a later `hbctl online` could let it fence the owner first."""
+    sim = start()
+    assert sim.node(1).run_command(verb, "node2") == ""
+    sim.world.run(0.5)
+    sim.world.network.heartbeats_cut.add((DEVICE, 0, 1))
+    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY)]
+
+
+def test_deaf_standby_that_stops_hbcored_is_not_fenced() -> None:
+    sim = start_with_deaf_standby()
+    sim.node(2).request_shutdown()
+    assert run_turns(sim, 2) == []
+
+
 def test_deaf_standby_of_a_manual_group_causes_no_fencing() -> None:
     sim = start_with_deaf_standby(replace(PAIR, groups=(replace(PAIR.groups[0], takeover_delay_ns=MANUAL_TAKEOVER),)))
     assert run_turns(sim, 2) == []
