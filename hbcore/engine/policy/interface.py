@@ -87,7 +87,7 @@ class OwnershipPolicy(Protocol):
     def release(self, state: EngineState, group: Group, now_ns: int, *, is_handover: bool) -> None:
         """Give up the ownership of a group that has stopped completely.
 
-        `is_handover` is False if the only reason is that stopped groups have no owner. It may then start here again.
+        `is_handover` is False after a stop that was not meant to move the group. It may then start here again at once.
         """
 
     def forfeit(self, state: EngineState, group: Group, epoch: int, now_ns: int) -> None:

@@ -760,7 +760,7 @@ def test_pin_follows_a_new_address() -> None:
         assert c.hosts("db") == ["node1"]
 
 
-def test_reservation_keeps_a_manual_group_with_a_new_address_on_its_node() -> None:
+def test_home_keeps_a_manual_group_with_a_new_address_on_its_node() -> None:
     c = start_named(3, "ip2 db", MANUAL_TAKEOVER)
     commit_named(c, "ip db", delay_ns=MANUAL_TAKEOVER)
     assert next(step for step in c.run(8).split() if step.startswith("+db")) == "+db@2"
