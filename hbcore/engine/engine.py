@@ -586,12 +586,13 @@ class Engine:
         """True if the group can start here. Two-node mode only.
 
         The wait for a lost peer to stop an exclusive group also runs while the groups that it needs are taken over.
+        So does the wait for the end of its replies, which keep an operator from confirming that it is off.
         A node that has started alone keeps probing, so that it can refuse a wrong confirmation.
         """
         state = self.state
         if eligibility.is_eligible(state, group, now_ns):
             return True
-        is_waiting = group.exclusive and state.peer.state(now_ns) is PeerState.LOST
+        is_waiting = (group.exclusive or group.address_probe.vetoed) and state.peer.state(now_ns) is PeerState.LOST
         ignored = (*CONSTRAINT_BLOCKERS, Blocker.STARTED_ALONE, Blocker.HOME_UNCONFIRMED)
         return is_waiting and not eligibility.find_local_blocker(state, group, now_ns, ignored)
 

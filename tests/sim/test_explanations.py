@@ -14,6 +14,7 @@ from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
 from tests.support.sim.configs import (
+    DEVICE,
     build_cluster,
     with_constraint,
     with_fence_devices,
@@ -124,6 +125,20 @@ def test_node_that_has_stopped_probing_does_not_claim_that_its_peer_answers() ->
     owner.power_off()
     world.run(2)
     assert list_reasons(standby) == ["why-ping-target-lost"]
+
+
+@pytest.mark.system
+def test_node_notices_at_once_that_a_hung_peer_has_stopped_answering_for_a_dependent() -> None:
+    config = with_constraint(build_cluster(2, groups=2), "runs_with")
+    first, last = config.groups
+    world = start_cluster(with_ping_node(replace(config, groups=(replace(first, exclusive=True), last))))
+    owner, standby = world.machines
+    world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    world.run(12)
+    assert list_reasons(standby) == ["why-vip-answers"]
+    owner.power_off()
+    world.run(2)
+    assert list_reasons(standby) == ["why-follows-group"]
 
 
 @pytest.mark.system
