@@ -54,6 +54,10 @@ class ExplanationChecker:
             self._judge(statuses)
 
     def _follow_up(self) -> None:
+        for machine in filter(is_responsive, self._world.machines):
+            # Unlike a real daemon, one with batched events would answer before it has read a probe's result.
+            if machine.daemon is not None and machine.daemon.event_queue:
+                machine.daemon.on_timer()
         self._judge({machine: status for machine in self._world.machines if (status := self._read_status(machine))})
 
     def _judge(self, statuses: Mapping[SimMachine, ClusterStatus]) -> None:
