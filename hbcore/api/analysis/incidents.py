@@ -806,10 +806,11 @@ class _Narrator:
                 steps.append(coded("step-with-command", step=action.text, command=action.command))
         has_cleanup = any(item.action is not None and item.action.verb == "cleanup" for item in actions)
         is_lost_node_running = self._silent_nodes != self._draft.lost
+        may_be_served = is_lost_node_running or self._has_sign_of_life()  # a failover would then fence that node
         for finding in self._findings:
             if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
                 continue
-            if finding.code in _DEFERRED_TAKEOVERS and finding.group in self._unstartable_groups:
+            if finding.code in _DEFERRED_TAKEOVERS and (may_be_served or finding.group in self._unstartable_groups):
                 continue
             remedy = find_remedy(finding.problem.coded)
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)

@@ -33,7 +33,7 @@ from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.configs import build_cluster, with_fence_devices, with_ping_node, with_takeover_delay
 from tests.support.sim.health_observer import status_of
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.tui.memory_cluster import healthy_status
@@ -518,6 +518,17 @@ def test_forced_quorum_is_not_advised_while_the_other_side_runs() -> None:
     cluster.sim.run(6)
     (incident,) = cluster.list_incidents(2)
     assert (incident.action.text.code, incident.further_steps) == ("step-repair-network", [])
+
+
+def test_failover_is_not_advised_while_the_home_runs_the_group() -> None:
+    cluster = boot_cluster(with_takeover_delay(with_fence_devices(build_cluster(2, exclusive_groups=1))))
+    cluster.sim.network.firewalled.add(1)
+    cluster.sim.run(6)
+    (incident,) = cluster.list_incidents(1)
+    assert "why-home-absent" in {alarm.code for alarm in incident.alarms}
+    assert not any(
+        "group start" in step for step in (incident.action.command, *(s.text for s in incident.further_steps))
+    )
 
 
 def test_standby_is_not_lifted_during_its_own_move() -> None:
