@@ -37,6 +37,8 @@ from hbcore.model.undo import SettingKind
 
 # A removed group is forgotten once it has stopped, which is a success for these commands.
 VERBS_THAT_END_A_REMOVAL = (CommandVerb.STOP, CommandVerb.CLEANUP, CommandVerb.MAINTENANCE_OFF)
+# These conditions are met even after a command has failed, so they are no part of the failure.
+STILL_PROCEEDING = ("not-started-on-node", "command-not-saved", "command-not-received")
 
 
 class Unmet(Struct, frozen=True):
@@ -102,8 +104,7 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
             pending.done_ns = now_ns
         elif any(unmet.final for unmet in pending.unmet):
             pending.failed_ns = now_ns
-            # The other groups go on starting, so they are no part of the failure.
-            pending.unmet = [unmet for unmet in pending.unmet if unmet.code != "not-started-on-node"]
+            pending.unmet = [unmet for unmet in pending.unmet if unmet.code not in STILL_PROCEEDING]
 
 
 def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
