@@ -614,6 +614,8 @@ def _build_resource_row(item: ResourceStatus, status: ClusterStatus) -> Row:
 
 
 def _format_preference(group: GroupStatus) -> str:
+    if group.home:
+        return format_message("show-home", node=group.home)
     nodes = format_message("show-preferred-separator").join(group.prefer)
     return format_message("show-preferred", nodes=nodes) if nodes else ""
 

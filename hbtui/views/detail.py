@@ -263,7 +263,10 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
     in_order = group.state in ("started", "maintenance") or group.target_state == "stopped"
     lines += message_lines("why", group.reasons, "text" if in_order else "warn")
     lines += [override_line(override) for override in status.location_overrides if override.group == group.name]
-    lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
+    if group.home:
+        lines.append(labeled_line("home", (group.home, "text")))
+    else:
+        lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
     lines += _render_last_served(describe_last_served(group))
     if group.failover_blocker is not None:
         lines.append(labeled_line("failover", (group.failover_blocker.text, "warn")))

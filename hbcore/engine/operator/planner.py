@@ -642,6 +642,7 @@ def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> Command
     return replace(
         moves,
         steps=(*failover.steps, *moves.steps),
+        warnings=(*failover.warnings, *moves.warnings),
         overrides=(*failover.overrides, *moves.overrides),
         expected=(*failover.expected, *moves.expected),
     )
@@ -893,6 +894,7 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
     unbound = home.assume_unbound(state, (group.name for group in groups))
     steps: list[PlanStep] = []
     returns = []
+    warnings: list[tuple[str, MessageArgs]] = []
     ignored = set(FAILOVER_IGNORES)
     if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
         ignored |= CONSTRAINT_BLOCKERS
@@ -906,10 +908,12 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
             raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
         owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
         steps += (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))
-        if not group.definition.has_manual_failover:  # a temporary pin ends the delay
+        if group.definition.has_manual_failover:
+            warnings.append(("failover-may-lose-writes", (("group", group.name), ("node", node))))
+        else:  # a temporary pin ends the delay
             returns.append(StateChange(SettingKind.LOCATION, group.name, Setting(node)))
     expected = tuple((group.name, node) for group in groups)
-    plan = CommandPlan(command, tuple(dict.fromkeys(steps)), returns=tuple(returns), expected=expected)
+    plan = CommandPlan(command, tuple(dict.fromkeys(steps)), tuple(warnings), returns=tuple(returns), expected=expected)
     return _add_homes(unbound, plan, dict(expected))
 
 

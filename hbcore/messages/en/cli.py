@@ -344,6 +344,7 @@ MESSAGES: dict[str, str] = {
     "show-failures": Plural("{count} failure", "{count} failures"),
     "show-last-heartbeat": "last heartbeat {age} ago",
     "show-on": "on {node}",
+    "show-home": "manual failover, home {node}",
     "show-preferred": "prefers {nodes}",
     "show-preferred-separator": ", then ",
     "show-addresses": Plural("{count} address", "{count} addresses"),

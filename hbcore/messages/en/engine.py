@@ -232,7 +232,7 @@ MESSAGES: dict[str, str] = {
     "why-address-ipv6-off": "IPv6 is disabled on the interface for its virtual IP on {node}",
     "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic",
     "why-not-home": "failover is manual, so it runs only on its home, {home}",
-    "why-home-absent": "failover is manual, and its home, {home}, is unreachable",
+    "why-home-absent": "failover is manual, and its home, {home}, is unavailable",
     "why-no-home": "failover is manual, and no node is its home",
     "why-home-unconfirmed": "failover is manual, and {home} cannot ask its peer whether the group has moved",
     "why-takeover-scheduled": "the node that ran it is unreachable. It fails over at {failover_time}",
@@ -495,6 +495,7 @@ MESSAGES: dict[str, str] = {
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
+    "failover-may-lose-writes": "if the data of {group} is replicated, writes that {node} has not received are lost",
     "plan-new-home": "{node} becomes its home, and only a command moves it from there",
     "plan-pinned": "pinned to {node} until `hbctl group unpin {group}`",
     "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group unpin {group}`",

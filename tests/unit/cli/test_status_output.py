@@ -26,7 +26,7 @@ from hbcore.api.schema.status import (
 )
 from hbcore.cli import render
 from hbcore.cli.operate.status import diff_statuses, parse_time_option
-from hbcore.cli.status_text import format_status
+from hbcore.cli.status_text import format_group_details, format_status
 from hbcore.messages.time_format import format_estimate
 from tests.support.api.memory_backend import sample_status
 
@@ -238,6 +238,12 @@ def test_operator_stop_is_shown_once() -> None:
     stopped = msgspec.structs.replace(sample_status().groups[0], target_state="stopped", state="stopped", reasons=why)
     text = "\n".join(format_status(msgspec.structs.replace(sample_status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
+
+
+def test_group_with_manual_failover_shows_its_home() -> None:
+    status = sample_status()
+    group = replace(status.groups[0], home="its-home")
+    assert "its-home" in "\n".join(format_group_details(status, group, PLAIN))
 
 
 def test_status_diff_lists_changed_added_and_removed_items() -> None:

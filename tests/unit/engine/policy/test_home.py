@@ -223,6 +223,7 @@ def test_standby_can_be_undone_but_a_failover_cannot(nodes: int) -> None:
     sim.run(2)
     failover = engine.plan(node.now, Command(CommandVerb.START, group=WEB))
     assert failover.expected == ((WEB, "node1"),)
+    assert "failover-may-lose-writes" in dict(failover.warnings)
     assert planner.record_changes(engine.state, failover, node.now) == ()
 
 
@@ -336,6 +337,7 @@ def test_start_fails_at_once_while_the_home_is_in_standby() -> None:
     *_, start = get_engine(sim, 1).pending_commands.values()
     assert [step.kind for step in start.plan.steps] == ["blocked"]
     assert start.failed_ns
+    assert [unmet.code for unmet in start.unmet] == ["why-target-standby"]
 
 
 @both_modes
