@@ -142,7 +142,11 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return any(one.failing_checks or one.checker_down for one in members)
         case Blocker.FAILED_HERE | Blocker.PEER_FAILED:
             return bool(strict.history.ever_failed) or any(one.failing_checks for one in members)
-        case Obstacle.PING_TARGET_LOST | Obstacle.PING_TARGET_UNSTABLE | Blocker.CUT_OFF:
+        case Obstacle.PING_TARGET_UNSTABLE:  # it asserts a gap within the last deadtime
+            running = (node for one, node in zip(members, records, strict=True) if is_responsive(one))
+            gap_ns = max((max(node.ping_gap_ns, node.started_ns) for node in running), default=0)
+            return world.now - gap_ns <= machine.config.timing.deadtime_ns
+        case Obstacle.PING_TARGET_LOST | Blocker.CUT_OFF:
             return is_noisy(world) or not all(network.can_ping(one.index) for one in members)
         case Obstacle.ADDRESS_ANSWERS | Obstacle.HOST_ANSWERS | Obstacle.ONE_WAY:
             return is_split and (bool(network.arp_table) or any(peer.powered for peer in machine.peers))

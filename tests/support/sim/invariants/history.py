@@ -63,6 +63,7 @@ class NodeHistory:
         stops_without_agent: The non-exclusive services whose latest start or stop was a stop that lacked its agent.
         failed_stop_ns: When `failed_stops` was last not empty.
         troubled_ns: When it last had a failed stop or a faulty disk, or lacked contact with a peer.
+        ping_gap_ns: When its daemon last could not have received the replies of the ping node.
         audible_since_ns: By machine, itself included, since when it has been responsive with a two-way path to it.
         met: The peers with which this run of pulse has been in contact, or which the operator has confirmed off.
         heard_ns: By peer, the arrival of the latest heartbeat that any daemon was given, on the machine's clock.
@@ -79,6 +80,7 @@ class NodeHistory:
     stops_without_agent: set[tuple[str, str]] = field(default_factory=set)
     failed_stop_ns: int = 0
     troubled_ns: int = 0
+    ping_gap_ns: int = 0
     audible_since_ns: dict[SimMachine, int] = field(default_factory=dict)
     met: set[str] = field(default_factory=set)
     heard_ns: dict[str, int] = field(default_factory=dict)
@@ -210,6 +212,8 @@ class WorldHistory:
             is_in_contact = all(self.has_synchronized(peer, machine) for peer in machine.peers)
             if node.failed_stops or not is_in_contact or not has_working_disk(machine):
                 node.troubled_ns = world.now
+            if machine not in node.audible_since_ns or not world.network.can_ping(machine.index):
+                node.ping_gap_ns = world.now
             if machine.failing_checks:
                 for group in machine.config.groups:
                     if any(one.check and one.check.name in machine.failing_checks for one in group.resources):
