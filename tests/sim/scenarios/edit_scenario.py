@@ -545,6 +545,8 @@ class EditScenario:
             engine = node.machine.engine
             if engine is None or node.has_edits or not node.head.ref == engine.state.config.version == config.version:
                 return False
+            if node.machine.leaving:  # its slow stop has yet to end
+                return False
             kernel = node.machine.kernel
             present = {name for _, name in kernel.services} | {self.world.group_of[ip] for ip in kernel.addresses}
             groups = [group for group in config.groups if group.name in present]
