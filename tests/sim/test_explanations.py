@@ -218,6 +218,31 @@ def test_witness_refers_to_a_server_for_a_confirmation() -> None:
     assert find_violated_rules(world) == set()
 
 
+@pytest.mark.system
+def test_node_that_still_awaits_the_home_advises_no_failover() -> None:
+    world = start_cluster(with_takeover_delay(build_cluster(3)))
+    home, restarted, _ = world.machines
+    home.power_off()
+    restarted.power_off()
+    restarted.boot()
+    assert find_violated_rules(world) == set()
+
+
+@pytest.mark.system
+def test_node_that_cannot_send_names_the_failed_stop_of_a_peer() -> None:
+    config = with_fence_devices(build_cluster(3, exclusive_groups=1))
+    (group,) = config.groups
+    world = start_cluster(config)
+    owner, mute, _ = world.machines
+    world.fence_devices_fail = True
+    world.network.output_dropped.add(mute.index)
+    owner.agents[group.name, group.resources[-1].name] = AgentBehavior(failing=frozenset({"stop"}))
+    world.run(2)
+    run_command(world, "group-restart", group=group.name)
+    world.run(15)
+    assert list_reasons(mute) == ["why-peer-blocked"]
+
+
 def test_silent_owner_is_not_said_to_send_heartbeats() -> None:
     world = start_cluster(build_cluster(2))
     owner, standby = world.machines

@@ -275,6 +275,8 @@ class _GroupMerger:
                 for reason in own.reasons:
                     reasons.setdefault(reason.code, reason)
         reasons.pop("why-left-to-peer", None)  # that peer has the reason
+        if "why-omitted" in reasons:  # a node with another version advises a start, which would be refused
+            reasons.pop("why-stopped-by-operator", None)
         # These do not explain why the other nodes do not start the group.
         ranks = {"why-standby-here": 1, "why-not-home": 2}
         return sorted(reasons.values(), key=lambda reason: ranks.get(reason.code, 0)) or group.reasons

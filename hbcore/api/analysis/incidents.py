@@ -992,9 +992,14 @@ class _Narrator:
 
     @cached_property
     def _unstartable_groups(self) -> set[str]:
-        """The groups whose failover awaits an approval that would be refused, because no node could start them."""
+        """The groups whose failover awaits an approval that would be refused.
+
+        Either no node could start them, or the responding node has just started, and still waits for their home.
+        """
         deferred = (item for item in self._findings if item.code in _DEFERRED_TAKEOVERS)
-        return {item.group for item in deferred if get_argument(item.problem.coded, "reason")}
+        blocked = {item.group for item in deferred if get_argument(item.problem.coded, "reason")}
+        awaited = {node.name for node in self._status.nodes if node.contact == "never"}
+        return blocked | {group.name for group in self._status.groups if group.home in awaited}
 
     def _has_sign_of_life(self) -> bool:
         """True if a probe, or a comparison of the nodes' statuses, has found one of the lost nodes running."""

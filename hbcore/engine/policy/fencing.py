@@ -457,9 +457,10 @@ def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blo
 
 def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the obstacle of a group that runs nowhere because it has failed to stop on a live peer, or ""."""
+    live = state.live_peers(now_ns)
     for name, report in state.peer_reports(group).items():
         peer = state.peers[name]
-        if report.is_blocked and peer.is_in_contact(now_ns) and not state.running_node(group.name, now_ns):
+        if report.is_blocked and name in live and not state.running_node(group.name, now_ns):
             is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
             return Obstacle.PEER_NEEDED if is_needed and name in state.config.fenceable_nodes else Obstacle.PEER_BLOCKED
     return ""
