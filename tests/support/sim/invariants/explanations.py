@@ -160,7 +160,10 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return is_split or sum(_has_any_resource(one, group) for one in members) > 1
         case Obstacle.CLAIMING | Obstacle.CATCHING_UP | Obstacle.OWNERSHIP_UNVERIFIED | Obstacle.PROBING_ADDRESS:
             return is_noisy(world) or not all(map(has_working_disk, members))  # these take a few heartbeats
-        case Obstacle.LEFT_TO_PEER | Obstacle.TOO_FEW_VOTES | Blocker.WITNESS | Blocker.UNPROBED:
+        case Obstacle.TOO_FEW_VOTES | Obstacle.ABSTAINING:  # a node that has started does not vote for a deadtime
+            started_ns = max(node.started_ns for node in records)
+            return is_disturbed or world.now - started_ns <= machine.config.timing.deadtime_ns
+        case Obstacle.LEFT_TO_PEER | Blocker.WITNESS | Blocker.UNPROBED:
             return is_disturbed
     # Any other reason needs some fault or command that keeps the group from one of its nodes.
     servers = [one for one in members if one.name in group.prefer]
