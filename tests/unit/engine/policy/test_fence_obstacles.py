@@ -100,7 +100,7 @@ def test_witness_reports_no_successor_if_every_server_is_lost() -> None:
     assert cluster.obstacle == Obstacle.NO_SUCCESSOR
 
 
-def test_failed_stop_is_the_obstacle_only_while_its_node_is_in_contact() -> None:
+def test_failed_stop_is_the_obstacle_only_while_its_node_is_heard() -> None:
     cluster = settle(replace(THREE, fencing=()), "node2")
     cluster.report("node1", state=GroupRunState.STOPPING)
     cluster.run(1000)
@@ -110,7 +110,10 @@ def test_failed_stop_is_the_obstacle_only_while_its_node_is_in_contact() -> None
     assert cluster.obstacle == Obstacle.PEER_BLOCKED
     cluster.peers["node1"].deaf_to = {"node2"}
     cluster.run(GRACE_MS)
-    assert cluster.obstacle == Obstacle.LEFT_TO_PEER
+    assert cluster.obstacle == Obstacle.PEER_BLOCKED
+    cluster.silence("node1")
+    cluster.run(GRACE_MS)
+    assert cluster.obstacle == Obstacle.NEEDS_PROOF
 
 
 def test_failed_stop_of_a_stray_copy_is_no_obstacle_while_the_group_runs() -> None:
