@@ -218,6 +218,8 @@ def _stay(state: EngineState, group: Group, now_ns: int) -> Placement:
         constraint = Blocker.DEPENDENT if _is_avoided(state, group, first) else Blocker.APART
         return Placement(here, eligibility.find_move_blocker(state, first, group, now_ns) or constraint, first)
     if not state.config.has_auto_failback(group.definition):
+        if state.is_standby(first):
+            return Placement(here, Blocker.PEER_STANDBY, first)
         return Placement(here, "failback-off")
     wanted = target_placement.list_wanted_nodes(state, group, here)
     node = next((node for node in wanted if not eligibility.find_move_blocker(state, node, group, now_ns)), first)
