@@ -21,13 +21,15 @@ class GroupOption(NamedTuple):
         default: The choice that applies if it is omitted, or "" if that depends on other settings.
         has_delay: Whether it also accepts `AFTER` and a duration.
         needs: What a group must have for the option to apply. Until then, the wizard hides it.
+        is_advanced: Whether the wizard lists it among the settings that are rarely changed.
     """
 
     key: str
     choices: tuple[str, ...]
     default: str = ""
     has_delay: bool = False
-    needs: Literal["", "checks", "drbd", "filesystem"] = ""
+    needs: Literal["", "checks", "drbd", "filesystem", "guard", "storage"] = ""
+    is_advanced: bool = False
 
     @property
     def name(self) -> str:
@@ -44,6 +46,10 @@ class GroupOption(NamedTuple):
         """The code of the message that is its label in the wizard."""
         return f"group-option-{self.name}"
 
+    def get_effect_code(self, choice: str) -> str:
+        """Return the code of the message that tells the wizard's user what a choice does."""
+        return f"group-effect-{self.name}-{choice}"
+
     @property
     def help_code(self) -> str:
         """The code of the message that describes it in hbctl's help, the reference and the wizard."""
@@ -58,8 +64,8 @@ GROUP_OPTIONS = {
         GroupOption("failover", ("auto", "manual"), default="auto", has_delay=True),
         GroupOption("exclusive", BOOLEAN),
         GroupOption("stale_data", ("confirm", "allow"), default="confirm", needs="drbd"),
-        GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem"),
-        GroupOption("guard", ("auto", "required", "off")),
-        GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse"),
+        GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem", is_advanced=True),
+        GroupOption("guard", ("auto", "required", "off"), needs="guard", is_advanced=True),
+        GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse", needs="storage"),
     )
 }

@@ -31,6 +31,7 @@ from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.feed import StatusFeed
 from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
 from hbtui.state.model import AppModel
+from hbtui.state.outlook import Outlook
 from hbtui.terminal import job_control
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.glyphs import select_glyphs as choose_glyphs
@@ -66,7 +67,8 @@ MESSAGE_TIMEOUT_S = 8.0
 MESSAGE_TONES = {"information": "text", "warning": "warn", "error": "bad"}
 TICK_S = 0.25  # the one timer of an idle TUI
 
-TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, LoadBalancerTab, ConfigurationTab, RisksTab)
+# Only the last tab may be hidden, so that the numbers have no gap and are the same in every cluster.
+TABS = (OverviewTab, EventsTab, NetworkTab, FencingTab, ConfigurationTab, RisksTab, LoadBalancerTab)
 PAGES = (AlarmsPage, ClustersPage, OverridesPage, SettingsPage, WhatIfPage)  # those with actions of their own
 ACTION_MODULES = (
     filter_actions, node, drbd, group, resource, edit_group, membership, incident, history, session, setup,
@@ -118,6 +120,7 @@ class HbApp(BaseApp):
         self.no_color = no_color
         self.feed = StatusFeed(self.model, self.handle_feed_update, self.prompt_host_key, role, self._is_idle)
         self.feed.set_targets(targets)
+        self.outlook = Outlook(self.model, self.repaint)
         self._history = HistoryCursor(
             lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
             self.model.history_peers,
@@ -213,6 +216,7 @@ class HbApp(BaseApp):
         self.exit(return_code=128 + signum)
 
     async def on_unmount(self) -> None:
+        self.outlook.cancel()
         await self.feed.close()
         if self.demo is not None:
             await self.demo.close()

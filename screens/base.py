@@ -19,6 +19,7 @@ from hbcore.messages.i18n import _
 from hbtui.keymap import format_keys
 from hbtui.state.command_log import CommandLogEntry
 from hbtui.state.model import AppModel
+from hbtui.state.outlook import Outlook
 from hbtui.terminal.typeahead import TypeaheadApp
 from hbtui.widgets.line_view import LineView
 
@@ -102,12 +103,14 @@ class BaseApp(TypeaheadApp):
 
     Attributes:
         model: The cluster's state and the selection.
+        outlook: The forecasts and the groups' recent past.
         demo: The running demo, if any.
         requested_role: The lower role that the user asked for on the command line, if any.
         all_actions: Every action, including those of views that are not open.
     """
 
     model: AppModel
+    outlook: Outlook
     demo: Demo | None
     requested_role: Role | None
     all_actions: Sequence[UiAction]

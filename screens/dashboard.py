@@ -2,6 +2,7 @@
 
 The header updates on a timer, so that stale data shows its age even when no updates arrive. No view can scroll it away
 or cover it. The rows for incidents are always there, and other rows appear below the view, so that no table moves.
+Without an incident, they show what the failure of the selected node would do.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from hbtui.keymap import format_keys
 from hbtui.state.history_cursor import render_timeline
 from hbtui.state.model import AppModel
 from hbtui.terminal.typeahead import discard_typeahead
-from hbtui.views import header, headline
+from hbtui.views import forecast, header, headline
 from hbtui.views.preview import format_title
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
@@ -69,6 +70,7 @@ class Dashboard(Screen[None]):
         self._tab_filters: dict[View, str] = {}  # the row filters of the tabs that are not shown
         self._known_incidents: set[tuple[str, str]] | None = None  # None until there is a status
         self._header_state: object = None
+        self._forecast_selection = ""  # the row of the overview for which the header was painted
         self._painted_stale = False
 
     @property
@@ -134,10 +136,15 @@ class Dashboard(Screen[None]):
     # -- Selection -----------------------------------------------------------------------------------------------------
 
     def on_live_table_highlighted(self) -> None:
-        self.footer.paint()
+        self._follow_selection()
 
     def on_descendant_focus(self) -> None:
+        self._follow_selection()
+
+    def _follow_selection(self) -> None:
         self.footer.paint()
+        if self._can_paint and self.model.overview_selection != self._forecast_selection:
+            self._paint_notices(headline.select_incidents(self.model.incidents.entries))
 
     def on_key(self, event: events.Key) -> None:
         """Warn about a non-ASCII key, which suggests that an input method is intercepting the letter keys."""
@@ -172,9 +179,9 @@ class Dashboard(Screen[None]):
     def paint(self) -> None:
         if self._can_paint:
             self._painted_stale = self.model.stale
+            self.view.paint()  # it may change the selection, on which the header depends
             self.paint_header()
             self.demo_bar.paint()
-            self.view.paint()
             self.footer.paint()
 
     def paint_header(self) -> None:
@@ -215,11 +222,12 @@ class Dashboard(Screen[None]):
         self.tab_bar.show_parts(*zip(texts, (action for action, __ in actions), strict=True))
 
     def _paint_notices(self, entries: Sequence[IncidentEntry]) -> None:
-        """Paint the incident, the maintenance, and the timeline or the state of the connection."""
+        """Paint the incident or the forecast, the maintenance, and the timeline or the state of the connection."""
         model = self.model
         source = self.model.source
         width = self.size.width
-        alarms_action, alarms_key = self._find_action("ui.alarm")
+        self._forecast_selection = model.overview_selection
+        title_action, alarms_key = self._find_action("ui.alarm")
         overrides_action, overrides_key = self._find_action("ui.overrides")
         alarm: Cell = ()
         explanation: list[Cell] = []
@@ -233,13 +241,18 @@ class Dashboard(Screen[None]):
                 now = status.at + max(0.0, source.age(model.clock()))
                 alarm = headline.render_title(entries, alarms_key, model.glyphs, now, width)
                 explanation = self._explain(entries[0], status, now)
+                if all(entry.is_repaired for entry in entries):
+                    explanation = self._render_forecast(status, self._explanation_height)
+            elif predicted := self._render_forecast(status, 1 + self._explanation_height):
+                alarm, *explanation = predicted
+                title_action = self.app.get_action("node.simulate_loss")
             elif not model.incidents.entries:
                 alarm = ((f" {format_message('tui-no-incidents')}", "muted"),)
             maintenance = header.render_maintenance_line(status, overrides_key, model.glyphs, width)
             lines = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
             explanation = headline.pad_explanation(explanation, self._explanation_height, model.glyphs, width)
             alarm = alarm or ((" ", "text"),)
-        self.alarm_bar.show_parts((alarm, alarms_action))
+        self.alarm_bar.show_parts((alarm, title_action))
         self.explanation_bar.show(explanation)
         self.maintenance_bar.show_parts((maintenance, overrides_action))
         self.notice_bar.show(lines)
@@ -255,6 +268,22 @@ class Dashboard(Screen[None]):
             return []
         hints = self._list_hints(entry.incident.action)
         return headline.render_explanation(entry.incident, hints, status, self.model.glyphs, self.size.width, height)
+
+    def _render_forecast(self, status: ClusterStatus, height: int) -> list[Cell]:
+        """Return at most `height` lines on the failure of the selected node or group; none if there is no forecast."""
+        predicted = self.app.outlook.get_forecast() if height and not self.view.EXPLAINS_INCIDENTS else None
+        if predicted is None:
+            return []
+        hints = []
+        if self.view.ID == "overview" and self.view.selection == self.model.overview_selection:
+            action, key = self._find_action("group.test" if predicted.group else "node.test")
+            group = predicted.find_group_to_test(status)
+            can_test = self.model.read_only_reason() is None and self.model.source.supports(action.requires)
+            if group is not None and can_test:
+                hints.append((key, format_message("tui-forecast-test", group=group.display_name)))
+            hints.append((self._find_action("node.simulate_loss")[1], _("Details")))
+        keys = headline.render_keys([hint for hint in hints if hint[0]], self.size.width // 4, self.model.glyphs)
+        return forecast.render_forecast(predicted, status, keys, self.model.glyphs, self.size.width, height)
 
     def _list_hints(self, step: NextAction) -> list[tuple[str, str]]:
         """Return the key and the label of each action that takes the next step of an incident."""

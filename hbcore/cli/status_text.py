@@ -11,13 +11,14 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
-from hbcore.api.analysis.incidents import Incident, list_incidents
+from hbcore.api.analysis.incidents import FAILURE_EVENTS, Incident, list_incidents
 from hbcore.api.analysis.replicas import format_progress, list_replica_notes
 from hbcore.api.analysis.risks import (
     UNFENCED_NODE,
     Risk,
     describe_acceptance,
     describe_risk,
+    list_open_risks,
     list_risks,
 )
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment, find_joint_acknowledgment, format_acknowledgment
@@ -61,6 +62,7 @@ from hbcore.cli.render import (
     format_titled_table,
 )
 from hbcore.messages import format_exclusivity, format_message
+from hbcore.messages.coded_text import ref_of
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_date, format_duration, format_iso_datetime, format_time
 
@@ -87,15 +89,20 @@ def format_status(
         wide: Show every resource, link, check, protection gap and default instead of the summary tables.
     """
     lines = _format_verdict(status, colorize, age_s)
-    for incident in list_incidents(status) if incidents is None else incidents:
-        lines += ["", *_format_incident(status, incident, colorize)]
+    if incidents is None:
+        incidents = list_incidents(status)
+    for incident in incidents:
+        lines += ["", *_format_incident(status, incident, colorize, wide=wide)]
     lines += _format_partitions(status, colorize)
     if wide:
         return [*lines, "", *_format_details(status, colorize, age_s)]
     groups = format_groups(status, status.groups, colorize)
     nodes = format_nodes(status, status.nodes, colorize)
     replicas = ["", *format_replicas(status, status.replicas, colorize)] if status.replicas else []
-    return [*lines, "", *groups, "", *nodes, *replicas, *_summarize_standbys(status), *_summarize_risks(status)]
+    lines += ["", *groups, "", *nodes, *replicas]
+    if any(incident.state != "ok" for incident in incidents):  # this is no time for a failover test
+        return [*lines, *_summarize_open_risks(status)]
+    return [*lines, *_summarize_standbys(status), *(_summarize_open_risks(status) or _count_accepted_risks(status))]
 
 
 def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
@@ -119,8 +126,11 @@ def _format_verdict(status: ClusterStatus, colorize: Colorizer, age_s: float | N
     return [verdict, *(f"  {note}" for note in notes)]
 
 
-def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colorizer) -> Iterator[str]:
-    """Yield an incident's title, followed by its impact, its next action with the command, and its details."""
+def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colorizer, *, wide: bool) -> Iterator[str]:
+    """Yield an incident's title, followed by its impact, its next action with the command, and its details.
+
+    The title and the tables tell the course of a failover, so only `wide` lists its events.
+    """
     state = colorize(incident.state, format_message(f"show-incident-{incident.state}"))
     title = incident.title.text
     if incident.since is not None:
@@ -137,7 +147,9 @@ def _format_incident(status: ClusterStatus, incident: Incident, colorize: Colori
     if incident.action.command not in incident.action.text.text:
         yield f"  $ {incident.action.command}"
     yield from (f"  {format_message('incident-label-also')} {step.text}" for step in incident.further_steps)
-    yield from (f"  - {detail.text}" for detail in incident.key_details)
+    for detail in incident.key_details:
+        if wide or detail.state != "ok" or detail.code in FAILURE_EVENTS or not incident.is_contact_loss:
+            yield f"  - {detail.text}"
 
 
 def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
@@ -210,35 +222,41 @@ def _join_standbys(standbys: Sequence[str]) -> str:
     return ", ".join(listed)
 
 
-def _summarize_risks(status: ClusterStatus) -> list[str]:
-    """Return one line about the open risks, or else about the accepted ones; nothing if there are neither."""
-    risks = list_risks(status)
-    if titles := [_format_risk_title(risk) for risk in risks if risk.state == "open"]:
-        return ["", format_message("risk-summary", count=len(titles), risks="; ".join(titles))]
-    accepted = sum(risk.state == "accepted" for risk in risks)
+def _summarize_open_risks(status: ClusterStatus) -> list[str]:
+    """Return one line that names the open risks and what they endanger; nothing if there are none."""
+    risks = list_open_risks(status)
+    titles_by_stake: dict[str, list[str]] = {}
+    for risk in risks:
+        titles_by_stake.setdefault(risk.endangers, []).append(risk.title)
+    items = [
+        format_message("risk-summary-item", titles=", ".join(titles), stake=stake) if stake else ", ".join(titles)
+        for stake, titles in titles_by_stake.items()
+    ]
+    return ["", format_message("risk-summary", count=len(risks), risks="; ".join(items))] if risks else []
+
+
+def _count_accepted_risks(status: ClusterStatus) -> list[str]:
+    accepted = sum(risk.state == "accepted" for risk in list_risks(status))
     return ["", format_message("risk-summary-accepted", count=accepted)] if accepted else []
-
-
-def _format_risk_title(risk: Risk) -> str:
-    if risk.gap or not risk.subjects:  # a protection gap usually affects all groups
-        return risk.title
-    return format_message("risk-summary-item", title=risk.title, names=", ".join(risk.subjects))
 
 
 def format_risks(risks: Sequence[Risk], colorize: Colorizer) -> list[str]:
     """Return the lines of `hbctl risk list`."""
     if not risks:
         return [format_message("risk-none")]
-    rows = [(risk.name, format_message(f"risk-state-{risk.state}"), ",".join(risk.subjects)) for risk in risks]
+    rows = [(risk.name, format_message(f"risk-state-{risk.state}"), risk.endangers) for risk in risks]
     notes = ([*describe_risk(risk), *describe_acceptance(risk)] for risk in risks)
-    return _format_noted_table((_("RISK"), _("STATE"), _("AFFECTS")), rows, notes, colorize)
+    return _format_noted_table((_("RISK"), _("STATE"), _("ENDANGERS")), rows, notes, colorize)
 
 
 # -- Tables ------------------------------------------------------------------------------------------------------------
 
 
 def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize: Colorizer) -> list[str]:
-    """Return a table with a row for each group, and below it whatever is unusual about that group."""
+    """Return a table with a row for each group, and below it whatever is unusual about that group.
+
+    What applies to several groups is stated once, below the table.
+    """
     if not groups:
         return [format_message("show-no-groups")]
     rows = [
@@ -253,7 +271,16 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
         for group in groups
     ]
     titles = _("GROUP"), _("STATE"), _("NODE"), _("VIP"), _("CHECK"), _("UPTIME")
-    return _format_noted_table(titles, rows, (_list_group_notes(status, group) for group in groups), colorize)
+    notes = [list(dict.fromkeys(_list_group_notes(status, group))) for group in groups]
+    names_by_note: dict[str, list[str]] = {}
+    for group, own in zip(groups, notes, strict=True):
+        for note in own:
+            names_by_note.setdefault(note, []).append(group.display_name)
+    shared = {note: names for note, names in names_by_note.items() if len(names) > 1}
+    table = _format_noted_table(titles, rows, ([note for note in own if note not in shared] for own in notes), colorize)
+    for note, names in shared.items():
+        table.append(f"  {format_message('show-shared-note', groups=', '.join(names), note=note)}")
+    return table
 
 
 def _label_nodes(group: GroupStatus) -> list[str]:
@@ -321,7 +348,11 @@ def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
         yield _format_failures(node.failures)
     if node.connectivity not in ("ok", "none"):
         yield _format_connectivity(node.connectivity)
-    yield from (f"{link.name}: {link.reason}" for link in status.links if link.peer == node.name and link.reason)
+    for link in status.links:
+        ref = ref_of(link.coded)
+        is_implied = node.contact == "lost" and ref is not None and ref["code"] == "link-is-down"
+        if link.peer == node.name and link.reason and not is_implied:
+            yield f"{link.name}: {link.reason}"
     yield from (f"{device.agent}: {device.error}" for device in list_fence_devices(status, node) if device.error)
 
 

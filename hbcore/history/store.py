@@ -1,7 +1,8 @@
 """Store this node's status changes and the events of all nodes on disk, for 30 days.
 
 The history is a series of segment files in STATE/history, with one `HistoryRecord` per line. Each segment starts with a
-full status and is deleted as a whole. `hbcore.api.analysis.status_delta` defines what counts as a change.
+full status and is deleted as a whole. `hbcore.api.analysis.status_delta` defines what counts as a change. The node has
+watched the cluster from a segment's first record to its last, and may not have between segments.
 
 Only background threads wait for the disk. If a write fails, its records are lost and a new segment starts later. A
 segment that was cut off by a power failure is readable up to the damage.
@@ -23,7 +24,7 @@ import msgspec
 
 from hbcore.api.analysis import status_delta
 from hbcore.api.errors import ControlError
-from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment
+from hbcore.api.schema.events import ClusterEvent, HistoryRecord, HistorySegment, StatusDelta
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.history import quota
 from hbcore.host.process import async_writer, threads
@@ -33,6 +34,7 @@ RETENTION_S = 30 * 86400.0
 SEGMENT_BYTES, SEGMENT_DURATION_S = 256 << 10, 86400.0  # limits of a segment; a large status raises the size limit
 DISK_BLOCK_BYTES = 4096  # the minimum space that a file occupies
 IDLE_SAMPLE_INTERVAL_S, ALARM_SAMPLE_INTERVAL_S = 30.0, 10.0  # when nothing has changed
+MAX_SAMPLE_GAP_S = 2 * IDLE_SAMPLE_INTERVAL_S  # a longer one means that the machine was paused or suspended
 MAX_PENDING_EVENTS = 1000
 SETTLE_TIME_S = 3.0  # keep sampling this long after a change, to catch its consequences
 WRITE_RETRY_DELAY_S = 60.0
@@ -112,6 +114,7 @@ class HistoryStore:
         current = status_delta.stabilize(get_status(), self._status)
         if (
             self._status is None
+            or current.at - self._status.at > MAX_SAMPLE_GAP_S
             or self._segment_bytes > self._max_segment_bytes
             or now - self._segment_started_at > SEGMENT_DURATION_S
         ):
@@ -128,6 +131,9 @@ class HistoryStore:
         self._status = current
 
     def _start_segment(self, status: ClusterStatus, now: float) -> None:
+        if self._status is not None:  # an empty change marks how far the previous segment reaches
+            was_watching = status.at - self._status.at <= MAX_SAMPLE_GAP_S
+            self._append_record(HistoryRecord(at=status.at if was_watching else self._status.at, changes=StatusDelta()))
         self._segment_bytes = 0
         self._segment_started_at = now
         self._append_record(HistoryRecord(at=status.at, snapshot=status, booted=self._booted))
@@ -221,7 +227,8 @@ class HistoryStore:
 
     def _flush_and_read(self, at: float) -> msgspec.Raw:
         self._writer.flush(1.0)
-        return read_segment(self._directory, self.node, at)
+        is_recording = self._fd >= 0 and self._status is not None and not self._write_failed
+        return read_segment(self._directory, self.node, at, is_recording=is_recording)
 
 
 def read_recent_events(directory: Path) -> list[ClusterEvent]:
@@ -246,8 +253,10 @@ def _list_segments(directory: Path) -> list[str]:
     return sorted(entry.name for entry in os.scandir(directory) if entry.name.isdecimal()) if directory.is_dir() else []
 
 
-def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
+def read_segment(directory: Path, node: str, at: float, *, is_recording: bool = False) -> msgspec.Raw:
     """Return the encoded `HistorySegment` that covers the Unix time `at`, or else the nearest one.
+
+    With `is_recording`, the newest segment is open.
 
     Raises:
         OSError: The segment could not be read.
@@ -260,8 +269,15 @@ def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
     lines = list(_iter_valid_lines((directory / names[index]).read_bytes()))
     next_start = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
     previous_start = int(names[index - 1]) / 1000 if index else None
+    is_open = is_recording and next_start is None
     metadata = msgspec.json.encode(
-        {"next_start": next_start, "previous_start": previous_start, "node": node, "now": time.time()}
+        {
+            "next_start": next_start,
+            "previous_start": previous_start,
+            "node": node,
+            "now": time.time(),
+            "is_open": is_open,
+        }
     )
     return msgspec.Raw(b'{"records":[%s],%s' % (b",".join(lines), metadata[1:]))
 

@@ -50,6 +50,10 @@ class IncidentEntry(Struct, frozen=True):
     def row_key(self) -> str:
         return f"incident:{self.incident.key}"
 
+    @property
+    def is_repaired(self) -> bool:
+        return self.incident.state == "ok"
+
 
 class IncidentList(Struct, frozen=True):
     """The incidents of one status.

@@ -1,7 +1,7 @@
 """The Unicode and ASCII glyph sets, and the glyph, tone and label of each state.
 
-Every glyph is one cell wide in every terminal: its East Asian width is "neutral", or it is ASCII. Only the sparkline's
-blocks are "ambiguous". A state's glyph is always accompanied by a label, so that nothing depends on color.
+Every glyph is one cell wide in every terminal: its East Asian width is "neutral", or it is ASCII. Only the blocks and
+lines of charts are "ambiguous". A state's glyph is always accompanied by a label, so that nothing depends on color.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ class Glyphs(Struct, frozen=True):
     stop: str = "-"
     dot: str = "·"
     bar: str = "│"
+    line: str = "━"
     banner: str = "██"
     lost: str = "×"
     ramp: str = "▁▂▃▄▅▆▇█"
@@ -70,6 +71,7 @@ ASCII = Glyphs(
     collapsed="+",
     dot=".",
     bar="|",
+    line="_",
     banner="##",
     lost="x",
     ramp=".:-=+*#%",

@@ -32,7 +32,7 @@ def select_incidents(entries: Sequence[IncidentEntry]) -> list[IncidentEntry]:
 def needs_explanation(entry: IncidentEntry, now: float) -> bool:
     """True if the impact and the next action are shown below the title. `now` is in Unix seconds."""
     incident = entry.incident
-    if entry.acknowledgment is not None:
+    if entry.acknowledgment is not None or entry.is_repaired:
         return False
     if incident.alarms:
         return True
@@ -116,7 +116,7 @@ def render_explanation(
     impact = wrap("incident-label-impact", incident.further_impact.text) if incident.further_impact else []
     advice_height = height - 1 if impact else height
     advice = _limit_lines(wrap("incident-label-next", incident.action.text.text), advice_height, glyphs)
-    keys = _render_keys(hints, width // 2, glyphs)
+    keys = render_keys(hints, width // 2, glyphs)
     impact = _limit_lines(impact, height - len(advice), glyphs)
     lines = [*impact, *advice]
     if not keys:
@@ -130,18 +130,19 @@ def render_explanation(
         return [*lines, justify((), keys, width)]
     if impact:
         if room < width // 2:  # long labels must not displace the impact
-            keys = _render_keys(hints, width // 2 // len(hints) - len(" k  "), glyphs)
+            keys = render_keys(hints, width // 2 // len(hints) - len(" k  "), glyphs)
             room = width - line_width(keys) - 1
         (shortened,) = _limit_lines(wrap_runs(impact[-1], max(20, room - 1)), 1, glyphs)
         return [*impact[:-1], justify(shortened, keys, width), *advice]
     # The end of the advice may be a condition, as in "only if they are off", so the keys give way to it.
     label_width = (width - line_width(advice[-1]) - 1) // len(hints) - len(" k  ")
     if label_width >= MIN_LABEL_WIDTH:
-        advice[-1] = justify(advice[-1], _render_keys(hints, label_width, glyphs), width)
+        advice[-1] = justify(advice[-1], render_keys(hints, label_width, glyphs), width)
     return advice
 
 
-def _render_keys(hints: Sequence[tuple[str, str]], label_width: int, glyphs: Glyphs) -> Cell:
+def render_keys(hints: Sequence[tuple[str, str]], label_width: int, glyphs: Glyphs) -> Cell:
+    """Return each (key, label) of `hints`, with the label cut to `label_width` cells."""
     runs: list[TextRun] = []
     for key, label in hints:
         runs += [(f" {key}", "key"), (f" {truncate(label, label_width, glyphs)} ", "text")]

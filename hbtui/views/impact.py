@@ -69,8 +69,6 @@ def render_effect(
         location = f"{location} {model.glyphs.arrow} {destination}" if location else destination
     downtime = format_expected_downtime(effect)
     outage = format_message("show-outage", time=downtime) if downtime else ""
-    if effect.kind == "move" and effect.outage_ms is None:
-        outage = format_message("show-outage-unknown")
     subject = (f"{pad(name, 12)} ", "strong")
     line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "muted"))
     if effect.message is None:

@@ -6,11 +6,12 @@ the names in the cluster, so that columns do not move when a state changes or a 
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 
 from rich.cells import cell_len
 
 from hbcore.api.client.public import (
+    Outage,
     count_links,
     find_worst_replica,
     format_progress,
@@ -46,14 +47,17 @@ from hbtui.views.rows import (
     is_displaced,
     seconds_since,
 )
+from hbtui.views.timeline import RecentPast, render_strip
 
 NO_VALUE = cell("-", "muted")
 STATE_WIDTH = 11  # "maintenance", "unreachable"
 MIN_NAME_WIDTH, MAX_NAME_WIDTH = 12, 32
 NOTE_WIDTH = 8
+STRIP_WIDTHS = (24, 12)  # one or two hours per cell
 ALL_COLUMNS_MIN_WIDTH = 70  # narrower tables omit the less important columns
 MIN_EVENTS_HEIGHT = 2  # the rule and one line
 SHORT_HEIGHT = 12  # with fewer lines, none are reserved for events
+_STRIP_CELL, _NOTE_CELL = 6, 7  # the last of the cells that are built for each row of the groups pane
 
 
 def split_height(height: int, node_count: int, group_count: int, failover_lines: int) -> tuple[int, int]:
@@ -227,6 +231,7 @@ class GroupTable:
     """Builds the groups pane. It reuses the rows of unchanged groups, since a cluster may have thousands."""
 
     def __init__(self) -> None:
+        self._strip_width = 0  # 0 if there is no column for the last 24 hours
         self._layout_key: object = None
         self._columns: tuple[Column, ...] = ()
         self._kept: Sequence[int] = ()  # the indexes of the columns that fit
@@ -239,9 +244,25 @@ class GroupTable:
         view: ViewContext,
         matches: Mapping[str, Sequence[ResourceStatus]],
         expanded: Container[str],
+        get_past: Callable[[], RecentPast | None] | None = None,
+        outages: Sequence[Outage] = (),
     ) -> tuple[tuple[Column, ...], list[Row]]:
-        """Return the columns and rows. `matches` comes from `filter_groups`, and `expanded` from `select_expanded`."""
-        self._update_layout(status, view)
+        """Return the columns and rows.
+
+        Args:
+            status: The status to show.
+            view: The context of the rendering.
+            matches: The result of `filter_groups`.
+            expanded: The result of `select_expanded`.
+            get_past: Returns the groups' last 24 hours, or None to leave that column empty. It is called only if the
+                column fits. Without it, there is no such column.
+            outages: The latest outages, which the result of `get_past` may lack.
+        """
+        self._update_layout(status, view, has_history=get_past is not None)
+        past = get_past() if get_past is not None and self._strip_width else None
+        outages_by_group: dict[str, list[Outage]] = {}
+        for outage in outages if past is not None else ():
+            outages_by_group.setdefault(outage.group, []).append(outage)
         overrides = {override.group: override.kind for override in status.location_overrides}
         checked = {check.group for check in status.checks}
         replicated = {replica.group for replica in status.replicas}
@@ -259,23 +280,27 @@ class GroupTable:
                 for item in resources
             ]
             sync = _build_sync_cell(status, group) if group.name in replicated else EMPTY_CELL
-            inputs = (group, check, uptime, override, sync, members)
+            states = past.divide(group, self._strip_width, outages_by_group.get(group.name, ())) if past else ()
+            inputs = (group, check, uptime, override, sync, states, members)
             cached = self._cache.get(group.name)
             if cached is None or cached[0] != inputs:
-                built = [self._build_group_row(view, group, check, uptime, override, sync, expanded=bool(members))]
+                strip = render_strip(states, view.glyphs)
+                row = self._build_group_row(view, group, check, uptime, strip, override, sync, expanded=bool(members))
+                built = [row]
                 built += [self._build_resource_row(view, group, *item, last=item is members[-1]) for item in members]
                 cached = self._cache[group.name] = inputs, built
             rows += cached[1]
         return self._columns, rows
 
-    def _update_layout(self, status: ClusterStatus, view: ViewContext) -> None:
+    def _update_layout(self, status: ClusterStatus, view: ViewContext, *, has_history: bool) -> None:
         nodes = [node.name for node in status.nodes]
         names = [(group.display_name, [item.name for item in group.resources]) for group in status.groups]
         has_clones = any(group.instances for group in status.groups)  # shown as "3 nodes"
-        if (key := (view.width, view.glyphs, nodes, names, has_clones)) == self._layout_key:
+        if (key := (view.width, view.glyphs, nodes, names, has_clones, has_history)) == self._layout_key:
             return
         self._layout_key = key
         self._cache.clear()
+        self._strip_width = 0
         self._short_names = formatting.build_short_names(nodes)
         node_width = min(16, max([7 if has_clones else 5, *map(cell_len, self._short_names.values())]))
         vip_width = min(max(18, view.width // 4), max([8, *(cell_len(_format_addresses(g)) for g in status.groups)]))
@@ -289,13 +314,25 @@ class GroupTable:
         if view.width < ALL_COLUMNS_MIN_WIDTH:
             self._columns, self._kept = (Column("GROUP", 0), *columns[:2]), range(3)
             return
-        # The names of groups get the space that they need, then the note, then the names of resources.
-        available = view.width - sum(column.width + 1 for column in columns)
-        gaps = len(columns) + 1  # the table widens each of them by a cell if there is room
+        # The names of groups get the space that they need, then the note, the names of resources and the strip.
         group_width = max([MIN_NAME_WIDTH, *(2 + cell_len(name) for name, __ in names)])
         resource_width = max(
             (4 + cell_len(get_resource_label(item)) for group in status.groups for item in group.resources), default=0
         )
+        kept = list(range(_STRIP_CELL))
+        reserved = min(MAX_NAME_WIDTH, max(group_width, resource_width)) + 1 + NOTE_WIDTH
+        spare = view.width - sum(column.width + 1 for column in columns) - reserved
+        uptime_width = columns[-1].width + 1
+        if has_history:
+            self._strip_width = next((width for width in STRIP_WIDTHS if width < spare + uptime_width), 0)
+        if self._strip_width:
+            if self._strip_width >= spare:  # the strip says more than the uptime, which the details have too
+                columns.pop()
+                kept.pop()
+            columns.append(Column("LAST 24 H", self._strip_width))
+            kept.append(_STRIP_CELL)
+        available = view.width - sum(column.width + 1 for column in columns)
+        gaps = len(columns) + 1  # the table widens each of them by a cell if there is room
         name_width = min(MAX_NAME_WIDTH, max(group_width, min(resource_width, available - NOTE_WIDTH - 1)))
         if available - name_width < 7:  # no room for a note
             self._columns = (Column("GROUP", 0), *columns)
@@ -303,7 +340,8 @@ class GroupTable:
             spare = available - name_width - 1
             note_width = spare - gaps if spare - gaps >= NOTE_WIDTH else spare
             self._columns = (Column("GROUP", name_width), *columns, Column("", note_width))
-        self._kept = range(len(self._columns))
+            kept.append(_NOTE_CELL)
+        self._kept = kept
 
     def _build_group_row(
         self,
@@ -311,6 +349,7 @@ class GroupTable:
         group: GroupStatus,
         check: str,
         uptime: str,
+        strip: Cell,
         override: str,
         sync: Cell,
         *,
@@ -347,6 +386,7 @@ class GroupTable:
             cell(addresses) if addresses else NO_VALUE,
             _state_cell(CHECK_STYLES, check),
             cell(uptime, "muted"),
+            strip,
             note,
         )
         return Row(f"group:{group.name}", tuple(cells[index] for index in self._kept))
@@ -364,6 +404,7 @@ class GroupTable:
             cell(get_address(resource), "muted"),
             _state_cell(CHECK_STYLES, check) if check else EMPTY_CELL,
             cell(uptime, "muted"),
+            EMPTY_CELL,
             _build_failures_cell(resource.failcount) or role,
         )
         return Row(f"resource:{group.name}/{resource.name}", tuple(cells[index] for index in self._kept))

@@ -42,7 +42,7 @@ def _render_row(label: str, text: str, tone: str, width: int) -> list[Cell]:
     return wrap_runs(((pad(label, LABEL_WIDTH), "muted"), (text, tone)), width)
 
 
-def _omit_instance_stops(effects: Sequence[PlannedEffect], groups: Sequence[GroupStatus]) -> list[PlannedEffect]:
+def omit_instance_stops(effects: Sequence[PlannedEffect], groups: Sequence[GroupStatus]) -> list[PlannedEffect]:
     """Return the effects without the stops of clone instances that leave others running. A demotion is kept."""
     stops = [e for e in effects if e.kind == "stop" and (e.message is None or e.message.code != "pcmk-effect-demote")]
     surviving = {
@@ -56,7 +56,7 @@ def _omit_instance_stops(effects: Sequence[PlannedEffect], groups: Sequence[Grou
 def render_downtime(preview: ActionPlan | DraftResult, model: impact.NameSource, width: int) -> list[Cell]:
     """Return the expected downtime. A change without a forecast has no such line, since it cannot promise none."""
     kinds = {
-        effect.kind for effect in _omit_instance_stops(preview.effects, model.status.groups if model.status else ())
+        effect.kind for effect in omit_instance_stops(preview.effects, model.status.groups if model.status else ())
     }
     moves = [effect for effect in preview.effects if effect.kind == "move"]
     only_stops = "stop" in kinds and kinds.isdisjoint(("start", "move"))

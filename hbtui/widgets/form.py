@@ -297,7 +297,7 @@ class FormRow(VerticalGroup):
 
     def show_default(self, value: str) -> None:
         """Show the value that applies while the field is empty; "" if it is unknown."""
-        text = format_message("tui-field-default", value=value) if value else ""
+        text = format_message("tui-field-default", value=self.field.options.get(value, value)) if value else ""
         if isinstance(self.input, TextInput):
             self.input.placeholder = text or self.field.placeholder
         elif isinstance(self.input, ChoiceInput) and self.input.is_mounted and "" in self.field.options:

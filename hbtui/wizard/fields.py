@@ -91,26 +91,28 @@ def _build_option_fields(option: GroupOption, draft: GroupDraft) -> list[FormFie
     def applies(values: Mapping[str, str]) -> bool:
         if option.needs == "checks":
             return any(values.get(f"{prefix}kind") for prefix in draft.check_prefixes)
-        if option.needs == "drbd":  # one that is set must stay visible, so that it can be removed
-            return bool(values[option.name]) or any(resource.kind == "drbd" for resource in draft.resources)
-        if option.needs == "filesystem":
-            return bool(values[option.name]) or any(resource.kind == "disk" for resource in draft.resources)
-        return True
+        if not option.needs or values[option.name]:  # one that is set must stay visible, so that it can be removed
+            return True
+        kinds = {resource.kind for resource in draft.resources}
+        if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
+            return "address" in kinds and kinds.isdisjoint(("disk", "drbd")) and values.get("exclusive") != "true"
+        if option.needs == "storage":
+            return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
+        return ("disk" if option.needs == "filesystem" else "drbd") in kinds
 
     label = format_message(option.label_code)
     text = format_message(option.help_code)
-    choices: list[str | tuple[str, str]] = [
-        ("", option.default or _("default")),
-        *(word for word in option.choices if word != option.default),
-    ]
+    words = (*option.choices, AFTER) if option.has_delay else option.choices
+    effects = {word: f"{word}: {format_message(option.get_effect_code(word))}" for word in words}
+    choices = [("", effects.pop(option.default, _("default"))), *effects.items()]
     choice = FormField(option.name, label, kind="choice", choices=choices, help=text[0].upper() + text[1:],
-                       visible_if=applies, translate=False)  # fmt: skip
+                       advanced=option.is_advanced, visible_if=applies, translate=False)  # fmt: skip
     if not option.has_delay:
         return [choice]
     delay = FormField(option.name + DELAY_SUFFIX, format_message("group-option-delay", option=label), example="5m",
                       required=True, validate=validate_duration, help=choice.help, translate=False,
                       visible_if=lambda values: values[option.name] == AFTER)  # fmt: skip
-    return [replace(choice, choices=[*choices, AFTER]), delay]
+    return [choice, delay]
 
 
 def _build_clone_fields(draft: GroupDraft) -> list[FormField]:

@@ -8,12 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.agents import HOOKS_RESOURCE
 from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
-from screens.actions.node import confirm_on_node
+from screens.actions.node import confirm_on_node, confirm_test
 from screens.base import BaseApp, UiAction
 from screens.pages.output import OutputPage
 
@@ -34,12 +33,6 @@ def confirm_placement(verb: str, app: BaseApp) -> None:
     if group is not None and (nodes := app.model.list_destinations(verb, group.name)):
         instance_node = (app.model.selected_resource() or "").partition("@")[2]
         app.confirm(Action(verb=verb, group=group.name, node=instance_node if instance_node in nodes else nodes[0]))
-
-
-def confirm_test(app: BaseApp) -> None:
-    if (group := app.model.selected_group()) is not None:
-        title = format_message("tui-title-group-test", group=group.display_name)
-        app.confirm(RunFailoverTest(group=group.display_name), title)
 
 
 def open_output(app: BaseApp) -> None:
@@ -138,8 +131,8 @@ ACTIONS = (
     UiAction("group.cleanup", "c", "Cleanup", partial(confirm_on_group, "cleanup"),
              "Clear the failures of the group or resource", "groups", GROUP,
              mutates=True, requires="group cleanup", footer=1, suggested=when(needs_cleanup)),
-    UiAction("group.test", "T", "Test failover", confirm_test, "Move the group to each node, and connect to it",
-             "groups", GROUP, mutates=True, requires="group test",
+    UiAction("group.test", "T", "Test failover", lambda app: confirm_test(app, app.model.selected_group()),
+             "Move the group to each node, and connect to it", "groups", GROUP, mutates=True, requires="group test",
              blocker=require(lambda group: group.state == "started", "tui-blocked-not-running")),
     UiAction("ui.output", "l", "Logs", open_output, "Script output, and the journal of systemd units", "groups",
              GROUP, footer=5),

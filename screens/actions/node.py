@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
+from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.schema.actions import Action
+from hbcore.api.schema.status import GroupStatus
 from hbcore.messages import format_message
 from screens.base import BaseApp, UiAction
 from screens.pages.what_if import WhatIfPage
@@ -53,6 +55,18 @@ def open_what_if(app: BaseApp) -> None:
         app.open_page(WhatIfPage(app.model, node.name))
 
 
+def confirm_test(app: BaseApp, group: GroupStatus | None) -> None:
+    if group is not None:
+        title = format_message("tui-title-group-test", group=group.display_name)
+        app.confirm(RunFailoverTest(group=group.display_name), title)
+
+
+def find_group_to_test(app: BaseApp) -> GroupStatus | None:
+    forecast = app.outlook.get_forecast()
+    status = app.model.status
+    return forecast.find_group_to_test(status) if forecast is not None and status is not None else None
+
+
 ACTIONS = (
     UiAction("node.standby", "s", "Standby", partial(confirm_on_node, "standby"), "Move all groups off the node",
              "nodes", NODE, mutates=True, requires="standby", footer=1, when=partial(is_not_in_state, "standby")),
@@ -70,7 +84,11 @@ ACTIONS = (
              "nodes", NODE, mutates=True, requires="node fence", footer=1, suggested=is_lost,
              blocker=find_fence_blocker),
     UiAction("node.simulate_loss", "D", "Simulate loss", open_what_if, "Preview the impact of a node failure",
-             "nodes", NODE, requires="simulate node-loss", footer=7),
+             "nodes", (*NODE, "group", "resource"), requires="simulate node-loss",
+             when=lambda app: app.model.selected_node() is not None),
+    UiAction("node.test", "T", "Test failover", lambda app: confirm_test(app, find_group_to_test(app)),
+             "Test the node's group that was tested least recently", "nodes", NODE, mutates=True, requires="group test",
+             blocker=lambda app: None if find_group_to_test(app) else format_message("tui-blocked-nothing-to-test")),
     UiAction("cluster.maintenance", "", "Cluster maintenance", lambda app: app.confirm(Action(verb="maintenance-on")),
              "Leave all groups running, unmanaged", "cluster", mutates=True, requires="maintenance"),
     UiAction("cluster.maintenance_off", "", "End all maintenance",

@@ -16,6 +16,7 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width
 from hbtui.keymap import format_keys, resolve_keys
 from hbtui.views.rows import Column, Row, cell
+from hbtui.views.timeline import format_legend
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from hbtui.widgets.live_table import fit_columns
@@ -174,7 +175,7 @@ class HelpDialog(ActionList):
                 if action.section == section
             ]
             if section == "navigation":
-                entries = [*((row, "") for row in self.build_basic_rows()), *entries]
+                entries = [*((row, "") for row in self.build_basic_rows(app)), *entries]
             matches = [
                 row for row, more in entries if all(word in f"{heading} {row.text} {more}".lower() for word in words)
             ]
@@ -191,12 +192,13 @@ class HelpDialog(ActionList):
         return Row(action.id, (cell(keys, "key"), label, cell(text, "text" if is_offered else "muted")))
 
     @staticmethod
-    def build_basic_rows() -> list[Row]:
-        """Return the keys of every table, which are not actions."""
+    def build_basic_rows(app: BaseApp) -> list[Row]:
+        """Return the keys of every table, which are not actions, and the legend of the groups' last 24 hours."""
         basics = (
             ("j k g G", _("Cursor"), format_message("tui-help-cursor")),
             ("Enter", _("Open"), format_message("tui-help-open")),
             ("", _("Mouse"), format_message("tui-help-mouse")),
+            ("", _("Last 24 hours"), format_legend(app.model.glyphs)),
         )
         return [Row(f"basic:{b}", (cell(a, "key"), cell(b, "strong"), cell(c))) for a, b, c in basics]
 

@@ -20,7 +20,8 @@ from screens.detail_pane import DetailPane
 from screens.pages.detail import DetailPage
 
 DETAIL_MIN_WIDTH = 120  # of the terminal
-TABLES_MIN_WIDTH = 80  # the detail pane takes the rest, and half of any further width
+DETAIL_WIDTH = 39
+TABLES_FULL_WIDTH = 101  # with all columns; the detail pane takes half of any further width
 DETAIL_EVENTS = 5
 LATEST_EVENTS = 60  # the events tab has them all
 # All groups start expanded if that leaves this many lines of the terminal for the frame, alarms and events.
@@ -172,7 +173,7 @@ class OverviewTab(View):
         width = self.app.size.width
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.detail.display = width >= DETAIL_MIN_WIDTH and status is not None
-        detail_width = DETAIL_MIN_WIDTH - TABLES_MIN_WIDTH + (width - DETAIL_MIN_WIDTH) // 2
+        detail_width = DETAIL_WIDTH + max(0, width - DETAIL_WIDTH - TABLES_FULL_WIDTH) // 2
         if self.detail.display:
             self.detail.styles.width = detail_width
         if status is None:
@@ -205,7 +206,10 @@ class OverviewTab(View):
             max_groups_height - 2 - len(matches),
             expand_all=all_rows + EXPAND_ALL_SPARE_LINES <= self.app.size.height,
         )
-        group_columns, group_rows = self._group_table.build(status, view, matches, self._expanded)
+        get_past = self.app.outlook.get_recent_past if model.live_source.supports("history") else None
+        group_columns, group_rows = self._group_table.build(
+            status, view, matches, self._expanded, get_past, model.outages
+        )
         if 2 + len(group_rows) > max_groups_height:
             group_rows = overview.list_problems_first(group_rows, status)
         if 1 + len(node_rows) > nodes_height:

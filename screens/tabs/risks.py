@@ -12,7 +12,6 @@ from hbcore.messages.i18n import _
 from hbtui.state.model import AppModel
 from hbtui.views import detail, risks
 from hbtui.views.rows import Column, Row, ViewContext
-from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 from screens.base import BaseApp, UiAction
 from screens.view_types import TableDetailView
@@ -132,14 +131,14 @@ class RisksTab(TableDetailView):
     def update_content(self) -> None:
         status = self.model.status
         self.empty_code = "risk-none" if status else "tui-risk-unknown"
-        self.protection_bar.show(wrap_runs(risks.render_protection(status), max(20, self.size.width)) if status else [])
+        self.protection_bar.show(risks.render_protection(status, max(20, self.size.width)) if status else [])
         super().update_content()
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return risks.build_columns(self.risks) if self.risks else (Column("", 0),)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        return risks.build_rows(status, self.risks, view.glyphs) if (status := self.model.status) else []
+        return risks.build_rows(self.risks, view.glyphs)
 
     def build_detail(self, view: ViewContext) -> detail.Lines:
         risk = self.selected_risk

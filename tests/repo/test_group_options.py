@@ -33,7 +33,8 @@ pytestmark = pytest.mark.parametrize("option", GROUP_OPTIONS.values(), ids=list(
 
 def write_group(option: GroupOption, directory: Path) -> AdminContext:
     """Write a configuration with one group to which the option applies."""
-    storage = {"drbd": "drbddisk::r0", "filesystem": "Filesystem::/dev/sdq1::/srv/data::ext4"}.get(option.needs, "")
+    disk = "Filesystem::/dev/sdq1::/srv/data::ext4"
+    storage = {"drbd": "drbddisk::r0", "filesystem": disk, "storage": disk}.get(option.needs, "")
     resources = f"node1 {GROUP}/24/eth0 {storage}\n"
     path = write_config(directory / "ha.d", {**BASE, "haresources": resources, "hbcore.yaml": YAML})
     return AdminContext(config_dir=path, local_only=True)
@@ -46,6 +47,7 @@ def test_option_is_documented(option: GroupOption) -> None:
     assert f"\n| `{option.key}` | `{option.choices[0]}`" in (reference / "hbcore.yaml.md").read_text()
     assert f"`--{option.name} {'|'.join(option.forms)}`" in (reference / "hbctl.md").read_text()
     assert option.label_code in CATALOG and option.help_code in CATALOG
+    assert all(option.get_effect_code(choice) in CATALOG for choice in option.choices)
 
 
 def test_each_value_gives_another_digest(option: GroupOption, tmp_path: Path) -> None:

@@ -27,7 +27,7 @@ async def open_balancer(tui: TuiDriver) -> None:
     group = tui.cluster.current_status.groups[0]
     tui.cluster.set_group(group.name, resources=[replace(group.resources[0], agent="heartbeat:ldirectord")])
     await tui.shows("Balancer")
-    await tui.press("5")
+    await tui.press("7")
 
 
 async def test_active_director_is_shown_with_the_standbys_disagreement() -> None:
@@ -71,7 +71,7 @@ async def test_director_error_is_shown() -> None:
 
 async def test_tab_is_hidden_without_a_load_balancer() -> None:
     async with running_tui(NARROW) as tui:
-        await tui.press("5")
+        await tui.press("7")
         assert tui.app.view.ID == "overview" and "Balancer" not in tui.text
 
 

@@ -12,7 +12,7 @@ from tests.support.tui.pilot import NARROW, running_tui
 async def test_risk_is_accepted_with_a_reason_and_is_then_neither_counted_nor_highlighted() -> None:
     async with running_tui(NARROW) as tui:
         risks = list_risks(tui.cluster.current_status)
-        await tui.press("7")
+        await tui.press("6")
         await tui.select(f"risk:{risks[0].name}")
         tab = tui.app.get_view(RisksTab)
 

@@ -129,7 +129,7 @@ async def test_pages_and_dialogs_fit_a_small_terminal() -> None:
 
 async def test_click_on_a_configuration_section_survives_a_repaint() -> None:
     async with running_tui(NARROW, healthy_status()) as tui:
-        await tui.press("6")
+        await tui.press("5")
         await tui.shows("Constraints")
         tab = tui.app.screen.query_one(ConfigurationTab)
         tab.section_bar.active = "files"  # as a click does; the tab learns of it later, through a message

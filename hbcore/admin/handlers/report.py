@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from hbcore.admin.dispatch import AdminContext, answer_query
-from hbcore.admin.report.masking import ReportMasker
+from hbcore.admin.report_masking import ReportMasker
 from hbcore.api.client.pacemaker_launcher import COROSYNC_CONF
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles

@@ -45,7 +45,7 @@ from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import ApiStruct, Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.api.schema.status import Alarm, ClusterStatus, GroupStatus
-from hbcore.messages.coded_text import DataArgument, coded, find_remedy, get_argument, join_reasons, ref_of
+from hbcore.messages.coded_text import DataArgument, coded, find_remedy, get_argument, join_reasons, ref_of, render
 from hbcore.messages.short_names import build_short_names
 from hbcore.messages.text_width import display_width
 
@@ -135,7 +135,10 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
 
     @property
     def key_details(self) -> list[HealthProblem]:
-        """The `details` for a person to read: those that repeat neither another detail, the effect nor the advice."""
+        """The `details` for a person to read: those that repeat neither another detail, the effect nor the advice.
+
+        Those that say the same about several groups become one.
+        """
         details = self.details
         if sum(item.code in UNAVAILABLE_CODES for item in details) == 1:
             details = [item for item in details if item.code not in UNAVAILABLE_CODES]
@@ -148,7 +151,26 @@ class Incident(ApiStruct, frozen=True, kw_only=True):
             is_failure_event = item.code in FAILURE_EVENTS and item.state == "ok"
             if not (is_failure_event and error and any(error in other.text for other in selected)):
                 selected.append(item)
-        return selected
+        return _merge_groups(selected)
+
+
+def _merge_groups(details: Sequence[HealthProblem]) -> list[HealthProblem]:
+    """Keep the first of the details that differ only in their group, and let it name the other groups."""
+    alike: dict[str, list[HealthProblem]] = {}
+    for item in details:
+        pattern = None
+        if (ref := ref_of(item.coded)) is not None and "group" in ref["args"]:
+            pattern = render({"code": ref["code"], "args": ref["args"] | {"group": ""}})
+        alike.setdefault(pattern or item.text, []).append(item)
+    merged = []
+    for first, *others in alike.values():
+        if others:
+            groups = [_get_name(item.coded, "group") for item in others]
+            text = _Phrase("detail-likewise", {"groups": groups}, {"detail": first.coded}).format()
+            merged.append(HealthProblem(state=first.state, code=first.code, subject=first.subject, text=text))
+        else:
+            merged.append(first)
+    return merged
 
 
 def list_incidents(status: ClusterStatus, events: Sequence[ClusterEvent] = ()) -> list[Incident]:

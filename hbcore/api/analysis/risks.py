@@ -16,6 +16,7 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.analysis.summary import list_addresses
 from hbcore.api.command_support import COMMAND_SUPPORT
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, RiskAcceptance
@@ -46,6 +47,8 @@ RISK_BY_GAP = {
     "pcmk-gap-stopped": "fencing-stopped",
 }
 RISK_NAMES = tuple(dict.fromkeys((*RISK_BY_GAP.values(), MANUAL_FAILOVER)))
+# These keep a group down. The others let it run twice, or on stale data.
+_AVAILABILITY_RISKS = (MANUAL_FAILOVER, UNFENCED_NODE, "no-status", "fencing-stopped")
 _GUARD_DISABLED = "guard: off"  # as the error of gap H6; any other error concerns only the responding node
 
 RiskState = Literal["open", "accepted", "resolved"]
@@ -63,7 +66,7 @@ class Risk(Struct, frozen=True, kw_only=True):
         gap: The code of the protection gap; "" if it is not one.
         nodes: The affected nodes.
         groups: The IDs of the affected groups.
-        subjects: What to list as affected: the nodes if the risk is specific to them, otherwise the groups' names.
+        endangers: What is at stake, as in "the addresses of web", with the nodes if the risk is specific to them.
         uncovered: The names of the affected nodes and groups that `acceptance` does not cover.
         acceptance: The entry in hbcore.yaml, if there is one.
     """
@@ -76,7 +79,7 @@ class Risk(Struct, frozen=True, kw_only=True):
     gap: str = ""
     nodes: list[str] = []
     groups: list[str] = []
-    subjects: list[str] = []
+    endangers: str = ""
     uncovered: list[str] = []
     acceptance: RiskAcceptance | None = None
 
@@ -186,10 +189,32 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: 
         gap=exposure.gap,
         nodes=nodes,
         groups=[group.name for group in exposure.groups],
-        subjects=exposure.nodes or [group.display_name for group in exposure.groups],
+        endangers=_describe_stake(exposure, status),
         uncovered=uncovered,
         acceptance=acceptance,
     )
+
+
+def _describe_stake(exposure: _Exposure, status: ClusterStatus) -> str:
+    """Return what a risk endangers. If a group runs twice, it harms its data only if it is exclusive."""
+    prevents_failover = exposure.name in _AVAILABILITY_RISKS or exposure.gap == "pcmk-gap-no-device"
+    names_by_stake: dict[str, dict[str, None]] = {"data": {}, "address": {}, "availability": {}}
+    for group in exposure.groups:
+        stake = "availability"
+        if group.exclusive and not prevents_failover:
+            stake = "data"
+        elif list_addresses(group) and not prevents_failover:
+            stake = "address"
+        names_by_stake[stake][group.display_name] = None
+    text = format_message("risk-stake-separator").join(
+        format_message(f"risk-stake-{stake}", groups=", ".join(names))
+        for stake, names in names_by_stake.items()
+        if names
+    )
+    nodes = ", ".join(status.short_names.get(node, node) for node in exposure.nodes)
+    if text and nodes:
+        return format_message("risk-stake-nodes", stake=text, nodes=nodes)
+    return text or nodes
 
 
 def _find_text(part: str, name: str) -> str:

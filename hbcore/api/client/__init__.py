@@ -6,5 +6,6 @@ has a method for each API call. The transport is a Unix socket (`transport`), or
 place of the missing daemon. Responses are sanitized, and `translate` renders their messages in the user's language.
 
 `session` adds automatic reconnection for long-running clients, and `peer_sessions` polls the other nodes to detect a
-split brain. `relay` opens the control socket on behalf of a remote client.
+split brain. `history` merges what the nodes have recorded. `relay` opens the control socket on behalf of a remote
+client.
 """

@@ -30,7 +30,7 @@ from hbcore.api.analysis.split_brain_advice import (
     list_recovery_options,
     recommend_survivor,
 )
-from hbcore.api.analysis.standbys import describe_last_served
+from hbcore.api.analysis.standbys import can_test_failover, describe_last_served
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.analysis.summary import (
     count_links,
@@ -44,6 +44,7 @@ from hbcore.api.analysis.summary import (
     list_addresses,
     list_links,
 )
+from hbcore.api.analysis.timeline import Availability, Period, Timeline, build_timelines
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import (
     RELOAD_TIMEOUT_S,
@@ -54,6 +55,7 @@ from hbcore.api.client.connection import (
     connect,
     query_node,
 )
+from hbcore.api.client.history import collect_history
 from hbcore.api.client.journal import JournalFollower
 from hbcore.api.client.last_command import LastCommand, forget_last_command, format_destination, save_last_command
 from hbcore.api.client.peer_sessions import (
@@ -88,6 +90,7 @@ __all__ = [
     "SUDO_PREFIX",
     "VERB_COMMANDS",
     "ApiClient",
+    "Availability",
     "ClientSession",
     "ClusterPartition",
     "Connected",
@@ -108,11 +111,13 @@ __all__ = [
     "OutageStep",
     "PeerSession",
     "PeerStatus",
+    "Period",
     "RecoveryOption",
     "Risk",
     "SessionUpdate",
     "StatusUpdate",
     "StepKind",
+    "Timeline",
     "UnknownHostKey",
     "apply_and_follow",
     "build_apply_params",
@@ -121,6 +126,9 @@ __all__ = [
     "build_split_brain_alarms",
     "build_status_document",
     "build_sudo_argv",
+    "build_timelines",
+    "can_test_failover",
+    "collect_history",
     "connect",
     "count_links",
     "describe_acceptance",

@@ -123,6 +123,8 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
         next_start: Unix time at which the next segment begins; null if this is the newest.
         previous_start: Unix time at which the previous segment begins; null if this is the oldest.
         now: The current Unix time by the clock of `node`.
+        is_open: The node is still writing to it, so it covers the time until `now`. Any other segment covers only
+            the time until its last record.
     """
 
     node: str
@@ -130,6 +132,7 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
     next_start: float | None = None
     previous_start: float | None = None
     now: float = 0.0
+    is_open: bool = False
 
 
 class EventsParams(ApiStruct, frozen=True, kw_only=True):

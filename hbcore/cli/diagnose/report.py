@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin.report.collect import ClusterHistory, collect_history
 from hbcore.api.analysis.outages import FAILURE_KINDS, Outage, find_outages, format_downtime, format_total_downtime
+from hbcore.api.client.history import ClusterHistory, collect_history
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.api.requests.report import CollectPacemakerFiles
 from hbcore.api.sanitize import sanitize_text

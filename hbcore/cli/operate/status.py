@@ -176,8 +176,8 @@ async def _fetch_events(client: ApiClient, params: EventsParams) -> tuple[Cluste
     if since is None or not has_history:
         return current, recent
     # The stored history also has the events from before the daemons last started.
-    from hbcore.admin.report.collect import collect_history
     from hbcore.api.analysis.event_filter import filter_events
+    from hbcore.api.client.history import collect_history
 
     history = await collect_history(client, current, since, time.time())
     stored = filter_events(history.events, current, params)

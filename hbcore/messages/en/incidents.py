@@ -124,6 +124,7 @@ MESSAGES: dict[str, str] = {
     "impact-runs-on": "{group} now runs on {node}",
     "impact-maintenance": "no other node takes over while {group} is in maintenance",
     "impact-no-standby": "no further failover is possible now",
+    "detail-likewise": "{detail} (also {groups})",
     "impact-redundancy": "redundancy is reduced",
     "impact-back": "the node has rejoined",
     "impact-no-quorum": "no group can start or fail over without quorum",

@@ -33,8 +33,8 @@ For Nagios and Icinga: hbctl health""",
     "health-group-owner-lost": "Group {group} is not known to be running: its node {node} is unreachable.",
     "health-fence-device": "Fence device {device} is {state}.",
     "failover-no-standby": "Group {group} has no redundancy: no other node ({nodes}) is ready to take it over.",
-    "failover-no-votes": "Group {group} has no redundancy: without {node} there would be no quorum (votes left: "
-    "{votes}, needed: {needed}).",
+    "failover-no-votes": "Group {group} has no redundancy: without its node, {votes} of the {needed} votes for "
+    "quorum would remain.",
     "failover-unmanaged": "Group {group} cannot fail over: it is unmanaged.",
     "unverified-disk": "Waiting for {node} to check its disk after a start or reload.",
     "unverified-fencing": "The fence devices have not been checked recently from {node}.",

@@ -43,6 +43,12 @@ MESSAGES: dict[str, str] = {
     "risk-add-stonith": "add a fence device with `{command}`",
     "risk-fix-manual-failover": "add a fence device for each node that has none with `hbctl fence add`, and remove "
     "any `failover: manual` from hbcore.yaml. If the risk stale-data is listed, fix that first",
+    # What a risk endangers
+    "risk-stake-data": "the data of {groups}",
+    "risk-stake-address": "the addresses of {groups}",
+    "risk-stake-availability": "the availability of {groups}",
+    "risk-stake-separator": " and ",
+    "risk-stake-nodes": "{stake} on {nodes}",
     # Lists
     "risk-state-open": "open",
     "risk-state-accepted": "accepted",
@@ -57,7 +63,7 @@ MESSAGES: dict[str, str] = {
     "risk-summary": Plural(
         "{count} risk: {risks}. Details: `hbctl risk list`", "{count} risks: {risks}. Details: `hbctl risk list`"
     ),
-    "risk-summary-item": "{title} ({names})",
+    "risk-summary-item": "{titles} (for {stake})",
     "risk-summary-accepted": Plural(
         "{count} accepted risk. Details: `hbctl risk list`", "{count} accepted risks. Details: `hbctl risk list`"
     ),

@@ -15,7 +15,7 @@ MESSAGES: dict[str, str] = {
     "tui-downtime-stopped": "until it is started again",
     "tui-downtime-final": "what stops is not started again",
     "tui-downtime-removed": "permanent: the group is removed",
-    "tui-downtime-unknown": "yes, not measured yet; open connections are reset",
+    "tui-downtime-unknown": "while the groups stop and start; open connections are reset",
     "tui-move-order": "stop {stops} on {source}, then start {starts} on {destination}",
     "tui-plan-more": Plural("{lines} more line; d shows all", "{lines} more lines; d shows all", by="lines"),
     "tui-plan-press-y": "Press y to apply this, or Esc to cancel.",

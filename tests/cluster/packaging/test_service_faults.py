@@ -126,7 +126,7 @@ def test_unit_without_a_process_is_a_risk_until_it_has_a_health_check(servers: l
 
     def list_affected(server: Container) -> list[str]:
         risks = json.loads(server.run("hbctl risk list --json"))
-        return [group for risk in risks if risk["name"] == "no-status" for group in risk["subjects"]]
+        return [group for risk in risks if risk["name"] == "no-status" for group in risk["groups"]]
 
     def has_warning(command: str) -> bool:
         return '"unit-no-status"' in node1.run(f"hbctl {command} --json")
@@ -135,7 +135,7 @@ def test_unit_without_a_process_is_a_risk_until_it_has_a_health_check(servers: l
         server.path("/usr/lib/systemd/system/detached.service").write_text(DETACHED_UNIT)
     assert not has_warning("group add systemd:db systemd:legacy --name other --yes")
     assert has_warning(f"group add {VIP} systemd:detached --name main --yes") and has_warning("config check")
-    until(lambda: all(list_affected(server) == ["main"] for server in servers), 30, 1)
+    until(lambda: all(list_affected(server) == [VIP] for server in servers), 30, 1)
     node1.run("hbctl resource check detached --group main --run 'test -e /run/detached' --yes")
     until(lambda: not any(map(list_affected, servers)), 30, 1)
     assert not has_warning("config check")

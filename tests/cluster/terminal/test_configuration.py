@@ -70,7 +70,7 @@ def undo_last_change(tui: Tmux) -> None:
 
 
 def open_section(tui: Tmux, label: str, column: str) -> None:
-    tui.press_until("6", lambda screen: "Constraints" in screen)
+    tui.press_until("5", lambda screen: "Constraints" in screen)
     tui.click(label)
     tui.shows(column)
 

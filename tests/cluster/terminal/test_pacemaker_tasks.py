@@ -248,7 +248,7 @@ def test_09_parameter_is_changed_with_a_reload(c: SampleCluster, tmux: Tmux) -> 
 
 def test_10_constraints_have_roles_and_scores(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs constraint colocation`, `order` and `location`."""
-    tmux.press("6")
+    tmux.press("5")
     tmux.shows("Constraints")
     tmux.press("Right", "Right")
     tmux.shows("GROUP OR NODE")
@@ -346,7 +346,7 @@ def test_15_properties_defaults_and_node_attributes_are_set(c: SampleCluster, tm
     """`pcs property set`, `pcs resource defaults`, `pcs resource op defaults` and `pcs node attribute`."""
     expression = '<expression id="east" attribute="site" operation="eq" value="east"/>'
     c.add_constraint(f'<rsc_location id="site" rsc="app"><rule id="rule" score="50">{expression}</rule></rsc_location>')
-    tmux.press("6")
+    tmux.press("5")
     tmux.shows("resource default")
     open_form(tmux, "a")
     submit(tmux, {"Scope": "cluster property", "Name": "no-quorum-policy", "Value": "freeze"})
@@ -396,7 +396,7 @@ def test_16_node_maintenance_override_and_undo(c: SampleCluster, tmux: Tmux) -> 
 def test_17_alert_recipient_is_added_changed_tested_and_removed(c: SampleCluster, tmux: Tmux) -> None:
     """`pcs alert recipient`."""
     start_webhook(c.lab)
-    tmux.press("6")
+    tmux.press("5")
     tmux.shows("Alerts")
     tmux.press("Right")
     tmux.hides("resource default")

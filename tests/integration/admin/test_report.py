@@ -7,8 +7,8 @@ import time
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.report.collect import collect_history
 from hbcore.api.client.connection import connect
+from hbcore.api.client.history import collect_history
 from hbcore.api.schema.events import ClusterEvent, HistoryParams, HistoryRecord, HistorySegment
 from hbcore.api.server.server import ApiServer
 from tests.support.api.memory_backend import FakeBackend, sample_status

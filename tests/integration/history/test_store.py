@@ -229,3 +229,30 @@ def test_extreme_time_selects_the_nearest_segment(tmp_path: Path) -> None:
         msgspec.json.decode(read_segment(tmp_path, "node1", at), type=HistorySegment) for at in (-1e308, 1e308)
     )
     assert first.next_start == 2 and last.previous_start == 1
+
+
+@pytest.mark.parametrize("gap_s", [30.0, 3600.0], ids=["rollover", "paused"])
+def test_closed_segment_reaches_as_far_as_the_node_has_watched(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, gap_s: float
+) -> None:
+    daemon = Daemon(tmp_path)
+    status = status_of(owner_node())
+    daemon.look(status)
+    daemon.look(replace(status, at=status.at + 30))
+    if gap_s <= store.MAX_SAMPLE_GAP_S:
+        monkeypatch.setattr(store, "SEGMENT_DURATION_S", 0.0)
+    time.sleep(0.002)  # segments are named by the millisecond
+    daemon.look(replace(status, at=status.at + 30 + gap_s))
+    assert len(daemon.parts()) == 2
+    assert daemon.past(0).records[-1].at == status.at + (60 if gap_s == 30 else 30)
+
+
+async def test_only_the_segment_that_is_being_written_is_open(tmp_path: Path) -> None:
+    async def read_newest(daemon: Daemon) -> HistorySegment:
+        return msgspec.json.decode(await daemon.chronicle.read(time.time()), type=HistorySegment)
+
+    daemon = Daemon(tmp_path)
+    daemon.look(status_of(owner_node()))
+    assert (await read_newest(daemon)).is_open
+    successor = await read_newest(Daemon(tmp_path))
+    assert successor.records and not successor.is_open

@@ -190,6 +190,7 @@ class FakeCluster:
         self.actions: list[tuple[Action, ActorInfo]] = []
         self.log: list[ClusterEvent] = []
         self.records: list[HistoryRecord] = []
+        self.is_recording = True
         self.journal: list[JournalEntry] = []
         self.lvs_directors: list[LvsDirector] = []
         self.server: ApiServer | None = None
@@ -254,7 +255,8 @@ class FakeCluster:
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         """Return all of `records` as one segment."""
-        return HistorySegment(node=params.node or self.current_status.node, records=self.records)
+        node = params.node or self.current_status.node
+        return HistorySegment(node=node, records=self.records, now=self.get_status().at, is_open=self.is_recording)
 
     async def request_exclusion(self, params: ExclusionParams) -> ExclusionAnswer:
         return ExclusionAnswer(result="refused")

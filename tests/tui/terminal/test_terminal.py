@@ -165,7 +165,7 @@ def test_no_color_is_honored() -> None:
 def test_node_cannot_inject_escape_sequences() -> None:
     with fake_node("hostile") as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"[/x]")
-        for key in ("\t", "\r", "2", "3", "4", "5", "7", "!", "1", "s"):
+        for key in ("\t", "\r", "2", "3", "4", "7", "6", "!", "1", "s"):
             terminal.type(key)
             terminal.read(0.3)
         assert b"\x1b]0;owned" not in terminal.out and b"\x9b2J" not in terminal.out

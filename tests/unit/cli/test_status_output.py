@@ -167,7 +167,7 @@ def test_summary_hides_no_alarm_failure_or_override() -> None:
         ],
     )
     verdict, *lines = format_status(status, PLAIN, 0.0)
-    assert "CRITICAL" in verdict and "fencing 0/2" in verdict and second.name in lines[-1]
+    assert "CRITICAL" in verdict and "fencing 0/2" in verdict and status.short_names[second.name] in lines[-1]
     for text in ("PEER ALARM", "LINK ERROR", "CHECK OUTPUT", "FENCE ERROR", "PIN REASON", "httpd: failed, 3 failures"):
         assert any(text in line for line in lines), text
 

@@ -112,8 +112,8 @@ async def visit_forms(tui: Recorder) -> None:
     never: asyncio.Future[Any] = asyncio.Future()
     await tui.call(tui.app.push_screen, LoadingDialog("fence_ipmilan", lambda: never))
     await tui.capture_dialog("loading")
-    await tui.capture_dialog("add real server", "5", "a")
-    await tui.press("6", "right")
+    await tui.capture_dialog("add real server", "7", "a")
+    await tui.press("5", "right")
     await tui.select("setting:deadtime")
     await tui.press("e")
     await tui.capture("edit setting")
@@ -121,7 +121,7 @@ async def visit_forms(tui: Recorder) -> None:
     await tui.capture_dialog("add alert recipient with errors", "right", "a", "ctrl+r")
     await tui.capture_dialog("add constraint", "right", "a")
     await tui.capture_dialog("edit file", "right", "e")
-    await tui.capture_dialog("accept risk", "7", "enter")
+    await tui.capture_dialog("accept risk", "6", "enter")
     await tui.press("1")
 
 

@@ -168,6 +168,13 @@ def test_group_fails_back_unless_a_setting_override_or_blocker_prevents_it() -> 
     assert placement(node) == (None, "stopped-by-operator")
 
 
+def test_standby_of_the_preferred_node_is_the_obstacle_even_if_failback_is_manual() -> None:
+    node = non_preferred_owner()
+    node.engine.state.config = replace(node.config, auto_failback=False)
+    node.engine.state.overrides.put(StandbyOverride("node1"), now_s=0)
+    assert placement(node) == ("node2", "peer-standby")
+
+
 def test_blocker_on_the_preferred_node_restarts_the_failback_delay() -> None:
     node = non_preferred_owner()
     node.step(node.heartbeat(epoch=4, mode=NodeMode.LEAVING))
