@@ -62,6 +62,19 @@ class _Answer(Generic[T]):
             self._task.cancel()
 
 
+def _resolve_selection(row_key: str, status: ClusterStatus) -> tuple[str, str]:
+    """Return the node and the group's ID that a row of the overview stands for. Each is "" if there is none."""
+    kind, _, name = row_key.partition(":")
+    if kind == "node":
+        return name, ""
+    if kind == "resource":
+        name = name.partition("/")[0]
+    group = status.find_group(name)
+    if group is None:
+        return "", ""
+    return group.node or "", group.name
+
+
 class Outlook:
     """The forecasts and the recent past of the cluster that is displayed. `on_change` is called when one arrives."""
 
@@ -95,9 +108,7 @@ class Outlook:
         status = self._get_live_status()
         if status is None or model.stale:
             return None
-        kind, _, name = model.overview_selection.partition(":")
-        group = status.find_group(name.partition("/")[0] if kind == "resource" else name) if kind != "node" else None
-        node = name if kind == "node" else group and group.node
+        node, group = _resolve_selection(model.overview_selection, status)
         if not node:
             return None
         if node not in self._plans:
@@ -106,7 +117,7 @@ class Outlook:
         target = model.source.target
         premise = target, status.generation, model.store.event_count
         answer.renew(premise, model.clock(), lambda: model.plan(target, Action(verb="if-off", node=node)))
-        return None if answer.has_failed else Forecast(node, group.name if group else "", answer.value)
+        return None if answer.has_failed else Forecast(node, group, answer.value)
 
     def get_recent_past(self) -> RecentPast | None:
         """Return the groups' last 24 hours, or None if a past status is displayed."""

@@ -90,16 +90,17 @@ def render_forecast(
         refusal = forecast.plan.refusal
         text = format_message("tui-whatif-nothing") if refusal is None else refusal.text
         lines = [((INDENT + truncate(text, width - len(INDENT) - 1, glyphs), "muted"),)]
-    return [_render_title(forecast, status, keys, glyphs, width), *shorten_names(lines, status)][:height]
+    return [_render_title(forecast, status, keys, width), *shorten_names(lines, status)][:height]
 
 
-def _render_title(forecast: Forecast, status: ClusterStatus, keys: Cell, glyphs: Glyphs, width: int) -> Cell:
+def _render_title(forecast: Forecast, status: ClusterStatus, keys: Cell, width: int) -> Cell:
     node = status.short_names.get(forecast.node, forecast.node)
     title: Cell = ((f" {format_message('tui-forecast-title', node=node)}", "strong"),)
     room = width - line_width(title) - line_width(keys) - MIN_GAP_WIDTH - 1
-    if forecast.plan is not None and forecast.plan.warnings and room > 0:
+    if forecast.plan is not None and forecast.plan.warnings:
         redundancy = shorten_node_names(forecast.plan.warnings[0].text, status.short_names)
-        title = (*title, (f" {truncate(redundancy, room, glyphs)}", "muted"))
+        if cell_len(redundancy) <= room:  # the groups' lines tell its consequences
+            title = (*title, (f" {redundancy}", "muted"))
     return justify(title, keys, width)
 
 

@@ -20,8 +20,8 @@ from screens.detail_pane import DetailPane
 from screens.pages.detail import DetailPage
 
 DETAIL_MIN_WIDTH = 120  # of the terminal
-DETAIL_WIDTH = 39
-TABLES_FULL_WIDTH = 101  # with all columns; the detail pane takes half of any further width
+DETAIL_WIDTH = 38
+TABLES_FULL_WIDTH = 102  # with all columns; the detail pane takes half of any further width
 DETAIL_EVENTS = 5
 LATEST_EVENTS = 60  # the events tab has them all
 # All groups start expanded if that leaves this many lines of the terminal for the frame, alarms and events.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,7 +11,9 @@ import msgspec
 import pytest
 
 from hbcore.api.analysis.incidents import list_incidents
-from hbcore.api.analysis.outages import format_downtime
+from hbcore.api.analysis.outages import find_outages, format_downtime
+from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_timelines
+from hbcore.api.client.public import collect_history, connect
 from hbcore.cli.diagnose.report import Report
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.common_faults import HA_CF, NODES, read_view
@@ -91,6 +94,41 @@ def test_outages_stay_the_same_after_the_nodes_return_and_a_change_of_deadtime(p
 
 
 @pytest.mark.timeout(300)
+async def read_timelines(socket: str, since: float) -> dict[str, Timeline]:
+    async with connect(socket) as client:
+        status = await client.get_status()
+        history = await collect_history(client, status, since, status.at)
+    return build_timelines(history.segments, find_outages(history.events, status), history.clock_offsets_s)
+
+
+def test_timeline_agrees_with_the_report_and_shows_no_blackout_as_up(pair: Cluster) -> None:
+    def wait() -> Period:
+        """Let time pass, and return the part of it that is far enough from any change."""
+        since = time.time() + MAX_GAP_S
+        time.sleep(2 * MAX_GAP_S + 1)
+        return Period(since, since + 1)
+
+    steady = wait()
+    assert pair.hbctl("node1", "group", "move", "website", HOST["node2"], "--yes").code == 0
+    pair.power_off("node2")
+    pair.wait_served(by="node1")
+    wait()  # the last moments before a power loss may not reach the disk
+    pair.power_off("node1")
+    blackout = wait()
+    pair.power_on("node1")
+    pair.power_on("node2")
+    pair.wait_served(timeout=90)
+    until(lambda: not read_report(pair, "node1").missing, 30, 1.0)
+    recovered = wait()
+
+    website = asyncio.run(read_timelines(pair.socket("node1"), steady.since))["192.168.100.100"]
+    assert [website.classify(period) for period in (steady, recovered)] == ["up", "up"]
+    assert website.classify(blackout) in ("unknown", "failure")
+    move, loss, *_ = (outage for outage in read_report(pair, "node1").outages if outage.title == "website")
+    states = [website.classify(Period(outage.since, outage.since + 0.001)) for outage in (move, loss)]
+    assert states == ["planned", "failure"]
+
+
 def test_outage_without_quorum_is_reported_although_its_node_was_never_lost(tmp_path: Path) -> None:
     def list_titles() -> list[str]:
         return [item.title.text for item in list_incidents(*read_view(c, "node1")) if item.state == "ok"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import os
 from collections.abc import Iterator
 
@@ -68,6 +69,21 @@ def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
         agents = [f"ocf:heartbeat:{agent.name}{ARGUMENTS.get(agent.name, '')}" for agent in AGENTS]
         run_hbctl(cluster, "group", "add", "192.168.100.101", *agents, *services, "--name", "all", "--yes")
         wait_for_groups(cluster, SHIPPED_GROUP_COUNT + 1)
+
+
+@pytest.mark.slow
+def test_status_after_a_power_loss_fits_a_small_terminal() -> None:
+    with running_demo("node1", "node2", "node3") as cluster:
+        cluster.power_off("node1")
+
+        def has_failed_over() -> bool:
+            groups = cluster.status("node2")["groups"]
+            return all(group["state"] == "started" and not group["node"].startswith("node1") for group in groups)
+
+        until(has_failed_over, WAIT_S, interval=0.5)
+        lines = cluster.hbctl("node2", "status").out.splitlines()
+        rows = sum(max(1, math.ceil(len(line) / 80)) for line in lines)
+        assert SHIPPED_GROUP_COUNT < rows < 24, "the prompt needs the last row"
 
 
 @pytest.mark.slow

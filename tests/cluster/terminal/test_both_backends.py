@@ -116,6 +116,25 @@ def test_standby_and_takeover_take_three_keys_or_only_the_mouse(engine: Engine) 
 
 
 @pytest.mark.slow
+def test_dashboard_forecasts_a_failover_and_shows_only_what_the_backend_knows(engine: Engine) -> None:
+    c, site = engine.c, engine.site
+    node = owner(c, site)
+    other = "node2" if node == "node1" else "node1"
+    with Tmux([c.socket(other)], WIDE) as tmux:
+        tmux.select(site)
+        tmux.shows(f"If {node} fails", f"→ {other}")
+        if c.status(other)["version"].startswith("Pacemaker"):
+            assert "untested" not in tmux.screen(), "Pacemaker does not record where a group has run"
+            return
+        tmux.shows("untested there")
+        tmux.press_until("T", has_dialog)
+        tmux.confirm()
+        tmux.shows(f"If {node} fails", "ran there")
+        c.power_off(node)
+        c.wait_served(by=other)
+
+
+@pytest.mark.slow
 def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None:
     c, site = engine.c, engine.site
     node = owner(c, site)
