@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from hbcore import __version__
+from tests.support.cluster.clean_systems import MIRROR, SYSTEMS_DIR, bootstrap, build_package
 from tests.support.cluster.containers import VIP, Container, Network, create_network
 from tests.support.cluster.stock.cluster import StockCluster, run_stock_cluster
 from tests.support.cluster.stock.first_service import FIRST_SERVICES, measure_failover
@@ -33,9 +34,7 @@ from tests.support.cluster.stock.scenarios import FAULTS, add_groups
 from tests.support.cluster.stock.services import SERVICE_NAMES, describe_services
 from tests.support.paths import ROOT
 
-SYSTEMS_DIR = ROOT / "build/clean"
 RESULTS_DIR = ROOT / "build/measurements"
-MIRROR = "http://deb.debian.org/debian"
 BASE_PACKAGES = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 SERVICE_PACKAGES = (
     "systemd-sysv,dbus,iproute2,procps,openssh-server,openssh-client,python3,nftables,resource-agents,e2fsprogs,kmod,"
@@ -187,19 +186,6 @@ def http_client(network: Network, stats: dict[str, int]) -> Iterator[None]:
             stats |= json.loads(process.communicate()[0])
 
 
-def bootstrap(name: str, suite: str, packages: str, *options: str) -> Path:
-    """Return the Debian tree of this name. If it does not exist, create it with these options of mmdebstrap."""
-    tree = SYSTEMS_DIR / name
-    if not tree.exists():
-        SYSTEMS_DIR.mkdir(parents=True, exist_ok=True)
-        staging = tree.with_suffix(".new")
-        subprocess.run(["rm", "-rf", "--one-file-system", staging], check=True)
-        argv = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={packages}"]
-        subprocess.run([*argv, *options, suite, staging, f"deb {MIRROR} {suite} main"], check=True)
-        staging.rename(tree)
-    return tree
-
-
 def bootstrap_services(suite: str) -> Path:
     """Return a Debian tree with all stock services, whose security updates are downloaded but not installed."""
     hook = DOWNLOAD_HOOK.format(mirror=MIRROR, suite=suite)
@@ -282,13 +268,6 @@ def check_old_python() -> None:
             shutil.copy(micromamba, system.path("/usr/local/bin"))
             shutil.copy(CA_BUNDLE, system.path(CA_BUNDLE))  # this host may use a mirror with a private CA
         check_install(pair, network, OLD_PYTHON_INSTALL, source, report)
-
-
-def build_package(kind: str, *version: str) -> Path:
-    """Build a package from the working tree and return its path."""
-    argv = [sys.executable, "scripts/package.py", kind, *version]
-    result = subprocess.run(argv, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
-    return ROOT / result.stdout.split()[0]
 
 
 def check_install(pair: Sequence[Container], network: Network, command: str, package: Path, report: Reporter) -> None:

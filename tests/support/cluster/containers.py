@@ -231,12 +231,16 @@ class Container:
         ready = children and Path(f"/proc/{children[0]}/comm").read_text() == "systemd\n"
         return int(children[0]) if ready else 0
 
-    def execute(self, script: str, *, internet: bool = False) -> subprocess.CompletedProcess[str]:
-        """Run a shell script as root. With `internet`, use the host's network (for apt)."""
+    def build_command(self, script: str, *, internet: bool = False) -> list[str]:
+        """Return the command that runs a shell script as root. With `internet`, use the host's network (for apt)."""
         namespaces = ["--mount", "--uts", "--ipc", "--pid", "--cgroup", *([] if internet else ["--net"])]
         environment = ["HOME=/root", "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C.UTF-8"]
         environment += ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]
-        argv = ["nsenter", f"--target={self.pid}", *namespaces, "env", "-i", *environment, "sh", "-c", script]
+        return ["nsenter", f"--target={self.pid}", *namespaces, "env", "-i", *environment, "sh", "-c", script]
+
+    def execute(self, script: str, *, internet: bool = False) -> subprocess.CompletedProcess[str]:
+        """Run a shell script as `build_command` describes, without a terminal."""
+        argv = self.build_command(script, internet=internet)
         return subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
 
     def run(self, script: str, *, check: bool = True, internet: bool = False) -> str:

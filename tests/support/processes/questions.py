@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import pty
 import select
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 PROMPT = "[y/N]"
@@ -23,6 +24,18 @@ class Dialog(NamedTuple):
 
 def answer_questions(argv: Sequence[str], answers: Sequence[str], env: Mapping[str, str] | None = None) -> Dialog:
     """Type each answer after the next prompt. Raises AssertionError unless there are as many prompts as answers."""
+    remaining = iter(answers)
+    dialog = _run_dialog(argv, remaining, env)
+    assert not list(remaining), f"missing question: {dialog.screen}"
+    return dialog
+
+
+def confirm_questions(argv: Sequence[str]) -> Dialog:
+    """Answer yes to every prompt."""
+    return _run_dialog(argv, itertools.repeat("y"), None)
+
+
+def _run_dialog(argv: Sequence[str], answers: Iterator[str], env: Mapping[str, str] | None) -> Dialog:
     leader, follower = pty.openpty()
     environment = {**os.environ, **(env or {})}
     output = b""
@@ -34,14 +47,14 @@ def answer_questions(argv: Sequence[str], answers: Sequence[str], env: Mapping[s
             while data := _read(leader, deadline):
                 output += data
                 if output.count(PROMPT.encode()) > answered:
-                    assert answered < len(answers), f"unexpected question: {output.decode()}"
-                    os.write(leader, f"{answers[answered]}\n".encode())
+                    answer = next(answers, None)
+                    assert answer is not None, f"unexpected question: {output.decode()}"
+                    os.write(leader, f"{answer}\n".encode())
                     answered += 1
             code = process.wait(TIMEOUT_S)
         finally:
             process.kill()
             os.close(leader)
-    assert answered == len(answers), f"missing question: {output.decode()}"
     return Dialog(code, output.decode())
 
 
