@@ -221,13 +221,19 @@ def _find_ocf_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | Mi
 
 def _find_systemd_unit(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     unit = resource.kind
-    template = "@".join((unit.partition("@")[0], "." + unit.rpartition(".")[2]))
-    for name in dict.fromkeys((unit, template) if "@" in unit else (unit,)):
-        for directory in paths.unit_dirs:
-            if (directory / name).exists():
-                return ResolvedAgent(AgentClass.SYSTEMD, directory / name, (), unit)
+    if path := _find_unit_file(unit, paths.unit_dirs):
+        return ResolvedAgent(AgentClass.SYSTEMD, path, (), unit)
     suggestion = _suggest_unit(unit.rpartition(".")[0].partition("@")[0], paths.unit_dirs)
     return MissingAgent("unit-missing", unit, suggestion=suggestion)
+
+
+def _find_unit_file(unit: str, unit_dirs: tuple[Path, ...]) -> Path | None:
+    """Return a unit's own file, or that of its template if it is an instance such as wg-quick@wg0.service."""
+    names = [unit]
+    if "@" in unit:
+        names.append(f"{unit.partition('@')[0]}@.{unit.rpartition('.')[2]}")
+    paths = (directory / name for name in names for directory in unit_dirs)
+    return next((path for path in paths if path.exists()), None)
 
 
 def find_unit_name(agent: ResolvedAgent | MissingAgent) -> str:
@@ -338,6 +344,6 @@ def _suggest_script(kind: str, directories: list[Path]) -> str:
 
 def _suggest_unit(kind: str, unit_dirs: tuple[Path, ...]) -> str:
     for name in _list_service_names(kind):
-        if any((directory / f"{name}.service").exists() for directory in unit_dirs):
+        if _find_unit_file(f"{name}.service", unit_dirs):
             return f"{name}.service"
     return ""

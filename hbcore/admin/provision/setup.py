@@ -238,8 +238,12 @@ def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOption
 
 
 def _resolve_service(spec: str, available: Sequence[str]) -> str:
+    """Return a service as haresources names it. A bare name means a systemd unit, unless a script has that name."""
+    if spec in available or ":" in spec:
+        return spec
     unit = f"systemd:{spec.removesuffix('.service')}"
-    return unit if unit in available and spec not in available else spec
+    is_instance = "@" in spec  # systemd lists the instance of a template only while it is loaded
+    return unit if unit in available or is_instance else spec
 
 
 def _derive_group_name(services: Sequence[str]) -> str:

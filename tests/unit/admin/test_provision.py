@@ -18,7 +18,13 @@ from hbcore.admin.provision.new_node import (
     _warn_of_lost_homes,
 )
 from hbcore.admin.provision.preflight import check_unicast_targets
-from hbcore.admin.provision.setup import SetupOptions, _choose_configuration, _list_settings, advise_on_profile
+from hbcore.admin.provision.setup import (
+    SetupOptions,
+    _choose_configuration,
+    _list_settings,
+    _resolve_service,
+    advise_on_profile,
+)
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.config_files import HostFiles
 from hbcore.api.requests.provision import HostSubnet, HostSurvey
@@ -85,6 +91,21 @@ def choose_files(*existing: dict[str, bytes]) -> dict[str, bytes]:
     hosts = [make_host(number, files) for number, files in enumerate(existing, 1)]
     _, files = _choose_configuration(SetupOptions(servers=("node1", "node2"), witnesses=("node3",)), hosts)
     return {name: data for name, data in files.items() if data is not None}
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ("nginx.service", "systemd:nginx"),
+        ("wg-quick@wg0", "systemd:wg-quick@wg0"),
+        ("systemd:wg-quick@wg0", "systemd:wg-quick@wg0"),
+        ("MailTo::root@example.org", "MailTo::root@example.org"),
+        ("app", "app"),
+        ("unknown", "unknown"),
+    ],
+)
+def test_setup_takes_a_bare_name_for_a_unit_unless_it_is_a_script(spec: str, expected: str) -> None:
+    assert _resolve_service(spec, ["systemd:nginx", "app", "systemd:app"]) == expected
 
 
 def test_setup_adopts_no_leftover_key() -> None:

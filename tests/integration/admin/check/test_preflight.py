@@ -100,6 +100,12 @@ def test_missing_script_suggests_a_matching_systemd_unit(places: SearchPaths) ->
     assert find_script("httpd", *places) == MissingAgent("script-missing", "httpd", suggested_unit="httpd.service")
 
 
+def test_missing_script_suggests_the_instance_of_a_template(places: SearchPaths) -> None:
+    write_script(places[2][0] / "wg-quick@.service", 0o644)
+    expected = MissingAgent("script-missing", "wg-quick@wg0", suggested_unit="wg-quick@wg0.service")
+    assert find_script("wg-quick@wg0", *places) == expected
+
+
 @pytest.mark.parametrize("kind", ["", ".", "..", "../httpd", "/bin/true", "a/b"])
 def test_script_name_cannot_escape_the_search_path(places: SearchPaths, kind: str) -> None:
     write_script(places[0] / "httpd")
