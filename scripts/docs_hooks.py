@@ -20,6 +20,7 @@ DOCS = ROOT / "docs"
 PROJECT = DOCS / "project"  # exists only on the site
 SECTION_PATTERNS = {  # relative to ROOT
     "Guide": ["README.md", "docs/quick-start.md", "docs/guide/**/*.md"],
+    "Recipes": ["docs/recipes/*.md"],
     "Reference": ["docs/reference/**/*.md", "docs/glossary.md", "SECURITY.md", "CHANGELOG.md"],
     "Internals": ["docs/internals/**/*.md", "CONTRIBUTING.md"],
     "Decisions": ["docs/decisions/*.md"],

@@ -27,9 +27,10 @@ from tests.support.config.invalid_configs import write_config
 from tests.support.paths import ROOT
 
 QUICK_START = ROOT / "docs/quick-start.md"
-PAGES = [QUICK_START, *sorted((ROOT / "docs/guide").glob("*.md"))]
+PAGES = [QUICK_START, *sorted((ROOT / "docs/guide").glob("*.md")), *sorted((ROOT / "docs/recipes").glob("*.md"))]
 MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
 FOREIGN_MARKER = re.compile(r"# /etc/(?!ha\.d/)")  # a file of another program
+RECIPE_MARKER = "# on "  # a shell block, which tests/cluster/recipes runs
 PLAYBOOK_MARKER = "# deploy.yml"  # tests/cluster/config/test_ansible.py runs this block
 PLACEHOLDER_KEY = "YOUR-KEY"
 KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
@@ -96,6 +97,7 @@ def find_unmarked(markdown: str) -> list[tuple[int, str]]:
         (snippet.line, name)
         for snippet in iter_snippets(markdown)
         if not MARKER.match(snippet.text) and not FOREIGN_MARKER.match(snippet.text)
+        if not snippet.text.startswith(RECIPE_MARKER)
         for name in (SIGNATURES if snippet.is_block else ["haresources"])
         if re.search(f"^(?:{SIGNATURES[name]})", snippet.text, re.MULTILINE)
     ]

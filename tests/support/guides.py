@@ -32,8 +32,9 @@ class RecipeStep(NamedTuple):
             return nodes
         if self.place == "a client":
             return ["client"]
-        assert self.place in nodes, f"unknown place: {self.place}"
-        return [self.place]
+        names = self.place.split(" and ")
+        assert set(names) <= set(nodes), f"unknown place: {self.place}"
+        return names
 
 
 def read_recipe(page: str, heading: str) -> list[RecipeStep]:

@@ -25,6 +25,14 @@ while True:
 """
 ASK_SOURCE = f"import socket; print(socket.create_connection(('{REMOTE}', 8000), 1).recv(99).decode())"
 
+ENABLE_NAT = """
+ip link set eth1 up
+sysctl -w net.ipv4.ip_forward=1
+nft add table ip gateway
+nft add chain ip gateway postrouting '{ type nat hook postrouting priority srcnat; }'
+nft add rule ip gateway postrouting oifname eth1 snat to 203.0.113.10
+"""
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize("links", [gateway.UNICAST, "mcast eth0 225.100.0.1 694 1 0"], ids=["ucast", "mcast"])
@@ -98,7 +106,7 @@ def test_nat_gateway_forwards_after_an_address_loss_and_a_failover(tmp_path: Pat
             # Both networks share the lab's switch, so each interface must answer only for its own addresses.
             sh(c, node, "sysctl -w net.ipv4.conf.all.arp_ignore=1; ip link add link eth0 name eth1 type macvlan")
             sh(c, node, "ip route del default")
-            sh(c, node, gateway.NAT_COMMANDS)
+            sh(c, node, ENABLE_NAT)
             start_hbcored(c, node)
         wait_forwarding()
 

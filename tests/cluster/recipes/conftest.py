@@ -28,3 +28,9 @@ def two_nodes(tmp_path: Path, package: Path) -> Iterator[RecipeCluster]:
 def three_nodes(tmp_path: Path, package: Path) -> Iterator[RecipeCluster]:
     with boot_recipe_cluster(tmp_path, package, 3) as cluster:
         yield cluster
+
+
+@pytest.fixture
+def four_nodes(tmp_path: Path, package: Path) -> Iterator[RecipeCluster]:
+    with boot_recipe_cluster(tmp_path, package, 4) as cluster:
+        yield cluster

@@ -1,4 +1,4 @@
-"""A virtual IP follows real Patroni, with etcd and PostgreSQL, configured from the blocks in docs/guide/patroni.md.
+"""A virtual IP follows real Patroni, with etcd and PostgreSQL, configured as in its recipe and its guide.
 
 The lab's ARP observer tells where the address is, and PostgreSQL's log when a node was promoted. For a shorter run, set
 HBTUI_PATRONI_SWITCHOVERS and HBTUI_PATRONI_POWER_LOSSES. `pytest -s` shows the measured delays.
@@ -33,6 +33,9 @@ SWITCHOVERS = int(os.environ.get("HBTUI_PATRONI_SWITCHOVERS", "10"))
 POWER_LOSSES = int(os.environ.get("HBTUI_PATRONI_POWER_LOSSES", "5"))
 GUIDE = (ROOT / "docs/guide/patroni.md").read_text()
 FILES: dict[str, str] = dict(re.findall(r"^```\w+\n# /etc/\S+/(\S+)\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL))
+# Each of the recipe's shell variables becomes a placeholder with its name.
+RECIPE = (ROOT / "docs/recipes/patroni.md").read_text().replace("$", "")
+FILES.update(re.findall(r"^cat >/etc/\S+/(\S+) <<END\n(.*?)^END", RECIPE, re.MULTILINE | re.DOTALL))
 POSTGRESQL = yaml.safe_load(FILES["config.yml"])["postgresql"]
 MAX_DELAY_S = yaml.safe_load(FILES["hbcore.yaml"])["checks"]["pg-leader"]["interval"] + 1.0
 TIMEOUT_S = 90.0

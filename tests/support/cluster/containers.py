@@ -27,7 +27,7 @@ from tests.support.cluster.queries import until
 
 NET = "192.168.100"
 VIP = f"{NET}.100"
-NUMBERS = range(1, 5)  # node1 to node4
+NUMBERS = range(1, 6)  # node1 to node5
 HOSTS = "127.0.0.1 localhost\n" + "".join(f"{NET}.{number} node{number}\n" for number in NUMBERS)
 CGROUP = next(path for path in (Path("/sys/fs/cgroup/unified"), Path("/sys/fs/cgroup")) if path.exists())
 TIMEOUT_S = 120.0
@@ -87,8 +87,9 @@ echo 'Subsystem sftp internal-sftp' >>/etc/ssh/sshd_config
 hostname >/var/www/html/index.html
 ln -sf {bin_dir}/hbctl {bin_dir}/hbcored /usr/local/bin/
 """
+# Without a MAC address of its own, a bridge borrows that of a port, and changes it when that node is powered off.
 BRIDGE_SCRIPT = f"""
-ip link add br0 type bridge
+ip link add br0 address 02:68:62:00:00:fe type bridge
 ip addr add {NET}.254/24 dev br0
 ip link set br0 up
 ip link set lo up

@@ -13,7 +13,7 @@ from tests.support.paths import ROOT
 NODES = ("node1", "node2")
 REMOTE = "198.51.100.1"  # reached by the default route
 UNICAST = "ucast eth0 192.168.100.1\nucast eth0 192.168.100.2"
-NAT_COMMANDS, NAT_GROUP, NON_EXCLUSIVE, SOURCE_GROUP = re.findall(
+NAT_GROUP, NON_EXCLUSIVE, SOURCE_GROUP = re.findall(
     r"^```\w*\n(.*?)^```", (ROOT / "docs/guide/gateway.md").read_text(), re.M | re.S
 )
 

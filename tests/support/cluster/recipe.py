@@ -27,7 +27,7 @@ from tests.support.cluster.clean_systems import MIRROR_HOST, bootstrap
 from tests.support.cluster.containers import NET, Container, Network, create_network
 from tests.support.cluster.queries import until
 from tests.support.cluster.workstation import Workstation
-from tests.support.guides import read_recipe
+from tests.support.guides import RecipeStep, read_recipe
 from tests.support.processes.questions import confirm_questions
 
 NEEDS_CLEAN_SYSTEMS = [
@@ -38,7 +38,7 @@ NEEDS_CLEAN_SYSTEMS = [
 ]
 # A minimal server, and what hbtui's package depends on or recommends.
 SERVER_PACKAGES = (
-    "systemd-sysv,dbus,ca-certificates,openssh-server,openssh-client,python3,nftables,iproute2,logrotate,procps"
+    "systemd-sysv,dbus,ca-certificates,openssh-server,openssh-client,python3,nftables,iproute2,logrotate,procps,kmod"
 )
 GATEWAY = f"{NET}.254"
 WAIT_S = 120.0
@@ -68,26 +68,25 @@ class RecipeCluster:
             node.run("dpkg -i /root/hbtui.deb")
 
     def run_section(self, page: str, heading: str) -> str:
-        """Run the shell blocks of a section where the page says, and return what the terminals have shown.
+        """Run each shell block under a second-level heading of a file in docs/recipes, as `run_step` does."""
+        return "".join(self.run_step(step) for step in read_recipe(page, heading))
 
-        Each block runs unchanged in a new Bash, in root's home directory. Every question is answered with yes.
+    def run_step(self, step: RecipeStep) -> str:
+        """Run a shell block where its page says, and return what the terminals have shown.
 
-        Args:
-            page: The name of a file in docs/recipes.
-            heading: A second-level heading of that page.
+        It runs unchanged in a new Bash, in root's home directory. Every question is answered with yes.
 
         Raises:
             AssertionError: A command has failed.
         """
         machines = {**self.nodes, "client": self.client}
+        script = f"cd && PAGER=cat exec bash -e -o pipefail -c {shlex.quote(step.script)}"
         screens = []
-        for step in read_recipe(page, heading):
-            for name in step.select_machines(list(self.nodes)):
-                script = f"cd && PAGER=cat exec bash -e -o pipefail -c {shlex.quote(step.script)}"
-                dialog = confirm_questions(machines[name].build_command(script))
-                print(f"{name}$ {step.script}{dialog.screen}")
-                assert dialog.code == 0, f"{name}: {step.script}\n{dialog.screen}"
-                screens.append(dialog.screen)
+        for name in step.select_machines(list(self.nodes)):
+            dialog = confirm_questions(machines[name].build_command(script))
+            print(f"{name}$ {step.script}{dialog.screen}")
+            assert dialog.code == 0, f"{name}: {step.script}\n{dialog.screen}"
+            screens.append(dialog.screen)
         return "".join(screens)
 
     def find_owner(self, address: str) -> Container:
@@ -98,10 +97,11 @@ class RecipeCluster:
     def wait_healthy(self) -> None:
         """Wait until `hbctl health` is OK on every node."""
         for node in self.nodes.values():
-            _wait_healthy(node)
+            wait_node_healthy(node)
 
 
-def _wait_healthy(node: Container) -> None:
+def wait_node_healthy(node: Container) -> None:
+    """Wait until `hbctl health` is OK on this node."""
     deadline = time.monotonic() + WAIT_S
     while (health := node.execute("hbctl health")).returncode:
         assert time.monotonic() < deadline, f"{node.name}: {health.stdout}{health.stderr}"
@@ -110,7 +110,7 @@ def _wait_healthy(node: Container) -> None:
 
 @contextmanager
 def boot_recipe_cluster(directory: Path, package: Path, node_count: int) -> Iterator[RecipeCluster]:
-    """Yield two or three nodes with this package of hbtui, and a client. They keep their files in `directory`."""
+    """Yield two to four nodes with this package of hbtui, and a client. They keep their files in `directory`."""
     with create_network(directory) as network, _relay_mirror(network):
         yield RecipeCluster(network, package, node_count)
 

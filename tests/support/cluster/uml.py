@@ -132,6 +132,14 @@ def create_cable() -> Cable:
     return cable
 
 
+def build_preload_library(directory: Path) -> Path:
+    """Compile the library that linux.uml needs in LD_PRELOAD, and return its path in `directory`."""
+    library = directory / "uml_registers.so"
+    source = Path(__file__).with_name("uml_registers.c")
+    subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", library, source], check=True)
+    return library
+
+
 def format_mac(interface: int, guest: int) -> str:
     return f"02:68:62:00:{interface:02x}:{guest + 1:02x}"
 
@@ -254,7 +262,6 @@ class UmlCluster:
         systemd: bool = False,
     ) -> None:
         self._names, self._directory = list(names), directory
-        self._preload_library = directory / "uml_registers.so"
         self._environment = dict(environment)
         self._init_script = INIT_SCRIPT + (EXEC_SYSTEMD if systemd else EXEC_LOOP)
         self._cables: list[dict[str, Cable]] = []  # for vec0, vec1 and so on
@@ -279,8 +286,7 @@ class UmlCluster:
 
     def __enter__(self) -> Self:
         self._directory.mkdir(parents=True, exist_ok=True)
-        source = Path(__file__).with_name("uml_registers.c")
-        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._preload_library, source], check=True)
+        self._preload_library = build_preload_library(self._directory)
         try:
             for name in self._names:
                 self._start(name)

@@ -1,10 +1,11 @@
-"""Run a program in a pseudo-terminal, and answer its yes-or-no questions."""
+"""Run a program in a pseudo-terminal, answer its yes-or-no questions, and type `PASSWORD` if it asks for one."""
 
 from __future__ import annotations
 
 import itertools
 import os
 import pty
+import re
 import select
 import subprocess
 import time
@@ -12,6 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 PROMPT = "[y/N]"
+PASSWORD_PROMPT = re.compile(rb"(password( for [^:]+)?|Enter it again): ?\Z", re.IGNORECASE)
+PASSWORD = "s3cret-of-the-user"
 TIMEOUT_S = 300.0
 
 
@@ -51,6 +54,8 @@ def _run_dialog(argv: Sequence[str], answers: Iterator[str], env: Mapping[str, s
                     assert answer is not None, f"unexpected question: {output.decode()}"
                     os.write(leader, f"{answer}\n".encode())
                     answered += 1
+                elif PASSWORD_PROMPT.search(output.rpartition(b"\n")[2]):
+                    os.write(leader, f"{PASSWORD}\n".encode())
             code = process.wait(TIMEOUT_S)
         finally:
             process.kill()

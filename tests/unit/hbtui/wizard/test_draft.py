@@ -115,8 +115,8 @@ def test_templates_produce_one_request_with_their_checks() -> None:
     assert web.build_request().settings == GroupSettings(name="web2")
 
 
-def test_patroni_template_matches_the_command_in_the_guide() -> None:
-    (argv,) = (argv for argv in iter_command_lines((ROOT / "docs/guide/patroni.md").read_text()) if "--check" in argv)
+def test_patroni_template_matches_the_command_in_the_recipe() -> None:
+    (argv,) = (argv for argv in iter_command_lines((ROOT / "docs/recipes/patroni.md").read_text()) if "--check" in argv)
     checks = [(argv[index + 1], argv[index + 2]) for index, word in enumerate(argv) if word == "--check"]
     settings = start("pg").build_request().settings
     assert (settings.options["all_fail"], sorted(settings.check)) == ("stop", sorted(checks))
