@@ -365,8 +365,8 @@ class GroupWizard(ModalScreen[None]):
         if self.app.shown_demo is None:
             return {}
         if not isinstance(page, WizardResource):
-            needs_patroni = page == "policy" and self.draft.options.get("check0.http") == templates.PATRONI_PRIMARY_URL
-            return {"check0.http": format_message("tui-demo-no-patroni")} if needs_patroni else {}
+            blockers = templates.find_demo_blockers(self.draft.options) if page == "policy" else {}
+            return {key: format_message(code) for key, code in blockers.items()}
         key = {"balancer": SERVERS_KEY, "drbd": DRBD_KEY}.get(page.kind)
         return {key: format_message(f"tui-demo-no-{page.kind}")} if key else {}
 

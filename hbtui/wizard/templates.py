@@ -10,15 +10,16 @@ from msgspec import Struct
 from hbtui.wizard.resources import (
     BALANCER_AGENT,
     DEFAULT_CHECK_PATH,
+    DEVICE_KEY,
     DISK_AGENT,
     DRBD_AGENT,
+    SERVICE_KEY,
     ResourceKind,
     WizardResource,
 )
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
 PATRONI_URL = "http://127.0.0.1:8008"  # the default address of its REST API
-PATRONI_PRIMARY_URL = f"{PATRONI_URL}/primary"
 # The units of the database packages, and the directory below which each keeps its data.
 DATABASE_DIRS = {
     r"systemd:mariadb": "/var/lib/mysql",
@@ -37,6 +38,14 @@ PARTS: dict[str, tuple[ResourceKind, str, Mapping[str, str]]] = {
     "web": ("service", "", {"check.kind": "http", "check.http": DEFAULT_CHECK_PATH}),
     "service": ("service", "", {}),
     "balancer": ("balancer", BALANCER_AGENT, {"arg.file": "ldirectord.cf"}),
+    # As in docs/recipes/nfs.md.
+    "nfs-volume": ("agent", "ocf:heartbeat:LVM-activate", {"arg.vgname": "nfs", "arg.vg_access_mode": "system_id"}),
+    "nfs-disk": ("disk", DISK_AGENT, {DEVICE_KEY: "/dev/nfs/data", "arg.directory": "/srv/nfs", "arg.fstype": "ext4"}),
+    "nfsdcld": ("service", "", {SERVICE_KEY: "systemd:nfsdcld"}),
+    "nfs-server": ("service", "", {SERVICE_KEY: "systemd:nfs-server", "check.kind": "tcp", "check.tcp": "2049"}),
+    "nfs-mountd": ("service", "", {SERVICE_KEY: "systemd:nfs-mountd"}),
+    # As in docs/recipes/container.md. The port depends on the image, so the wizard asks for it.
+    "container": ("service", "", {SERVICE_KEY: "systemd:container", "check.kind": "tcp"}),
 }
 
 
@@ -86,6 +95,23 @@ TEMPLATES = (
         demo_blocker="tui-demo-no-drbd",
     ),
     GroupTemplate(
+        "nfs",
+        "NFS server",
+        "Logical volume, NFS server, virtual IP",
+        # The address comes last, so that no client reaches a server without its export.
+        ("nfs-volume", "nfs-disk", "nfsdcld", "nfs-server", "nfs-mountd", "address"),
+        "checks",
+        demo_blocker="tui-demo-no-nfs",
+    ),
+    GroupTemplate(
+        "container",
+        "Container with data",
+        "Virtual IP, shared disk, a container's unit",
+        ("address", "disk", "container"),
+        "checks",
+        demo_blocker="tui-demo-no-podman",
+    ),
+    GroupTemplate(
         "proxy",
         "HAProxy or nginx",
         "Virtual IP for a proxy that runs on all nodes",
@@ -102,7 +128,7 @@ TEMPLATES = (
         "checks",
         {
             "check0.kind": "http",
-            "check0.http": PATRONI_PRIMARY_URL,
+            "check0.http": f"{PATRONI_URL}/primary",
             "check0.interval": "1",
             "check0.timeout": "3",
             "check0.rise": "1",
@@ -117,6 +143,30 @@ TEMPLATES = (
             "all-fail": "stop",
         },
         demo_blocker="tui-demo-no-patroni",
+    ),
+    GroupTemplate(
+        "k8s",
+        "Kubernetes API",
+        "Virtual IP that follows a ready API server",
+        ("address",),
+        "checks",
+        {
+            "check0.kind": "http",
+            "check0.http": "https://127.0.0.1:6443/readyz",
+            "check0.interval": "1",
+            "failback": "manual",  # each move resets the connections of all kubelets
+        },
+        demo_blocker="tui-demo-no-kubernetes",
+    ),
+    GroupTemplate(
+        "dns",
+        "DNS server",
+        "Virtual IP for DNS that runs on all nodes",
+        ("address",),
+        "checks",
+        # The server answers for localhost by itself, so a failure of its upstream moves nothing.
+        {"check0.kind": "run", "check0.run": "dig +short @127.0.0.1 localhost", "check0.interval": "1"},
+        demo_blocker="tui-demo-no-dns",
     ),
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
     GroupTemplate(
@@ -133,6 +183,16 @@ TEMPLATES = (
     ),
     GroupTemplate("fence", "Fence device", "Powers off a failed node", ("service",), "fence-agents"),
 )
+
+
+def find_demo_blockers(options: Mapping[str, str]) -> dict[str, str]:
+    """Return the `demo_blocker` of a template whose health check is in these group options, by the key of its field."""
+    return {
+        key: template.demo_blocker
+        for template in TEMPLATES
+        for key in ("check0.http", "check0.run")
+        if template.demo_blocker and key in template.options and options.get(key) == template.options[key]
+    }
 
 
 def find_database_dir(spec: str) -> str:

@@ -20,8 +20,12 @@ MESSAGES: dict[str, str] = {
     "tui-demo-no-web-server": "No node is serving the web page.",
     "tui-demo-no-faults": "There is no fault to undo.",
     "tui-demo-no-balancer": "Not in the demo: requires IPVS and real servers",
+    "tui-demo-no-dns": "Not in the demo: requires a DNS server",
     "tui-demo-no-drbd": "Not in the demo: requires a DRBD volume",
+    "tui-demo-no-kubernetes": "Not in the demo: requires Kubernetes",
     "tui-demo-no-patroni": "Not in the demo: requires Patroni",
+    "tui-demo-no-nfs": "Not in the demo: requires LVM and an NFS server",
+    "tui-demo-no-podman": "Not in the demo: requires Podman",
     # The hint line
     "tui-demo-about": "Real daemons run in private namespaces. Nothing on this machine is changed.",
     "tui-demo-try": "Try: ",

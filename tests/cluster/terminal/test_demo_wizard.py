@@ -111,3 +111,11 @@ def test_other_templates_work_or_say_why_not() -> None:
         group_form.open_wizard(tmux)
         tmux.press(*group_form.list_keys("lb", "192.168.100.104", "10.0.0.11"))
         tmux.shows("Real servers *", format_message("tui-demo-no-balancer")[:15])
+
+
+@pytest.mark.slow
+def test_template_whose_check_cannot_pass_says_why() -> None:
+    with running_demo(2) as (tmux, _):
+        group_form.open_wizard(tmux)
+        tmux.press(*group_form.list_keys("dns", ADDED))
+        tmux.shows("dig +short", format_message("tui-demo-no-dns")[:15], seconds=WAIT_S)
