@@ -29,6 +29,11 @@ def wait_one_address_each(cluster: RecipeCluster) -> None:
         assert cluster.find_owner(address) is node
 
 
+def boot_node(cluster: RecipeCluster, node: Container) -> None:
+    node.boot()
+    wait_one_address_each(cluster)
+
+
 def test_both_addresses_answer_again_within_five_seconds(two_nodes: RecipeCluster) -> None:
     cluster = two_nodes
     node1, node2 = cluster.nodes.values()
@@ -50,7 +55,7 @@ def test_both_addresses_answer_again_within_five_seconds(two_nodes: RecipeCluste
         wait_one_address_each(cluster)
 
     outages_s["power loss"] = measure_outage(is_served, node1.power_off)
-    outages_s["return"] = measure_outage(is_served, lambda: (node1.boot(), wait_one_address_each(cluster)))
+    outages_s["return"] = measure_outage(is_served, partial(boot_node, cluster, node1))
 
     print(outages_s)
     assert max(outages_s.values()) < OUTAGE_LIMIT_S, outages_s
