@@ -98,7 +98,7 @@ class GroupWizard(ModalScreen[None]):
         #wizard-sidebar { width: 24; margin-right: 1; border-right: solid $border-blurred; }
         &.-ascii #wizard-steps { border-bottom: ascii $border-blurred; }
         &.-ascii #wizard-sidebar { border-right: ascii $border-blurred; }
-        #wizard-templates { height: auto; margin-bottom: 1; }
+        #wizard-templates { height: auto; max-height: 60%; margin-bottom: 1; }
         #wizard-form { height: 1fr; }
         #wizard-keys { margin-left: 1; }
         #wizard WizardButton {
