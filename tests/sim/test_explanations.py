@@ -263,3 +263,15 @@ def test_last_owner_of_a_pair_names_the_probe_of_its_peer() -> None:
         machine.boot()
     world.run(2)
     assert list_reasons(world.machines[0]) == ["why-peer-probing"]
+
+
+def test_host_that_was_never_heard_is_not_said_to_answer() -> None:
+    config = build_cluster(2)
+    (group,) = config.groups
+    services = tuple(resource for resource in group.resources if not resource.address)
+    config = replace(config, groups=(replace(group, resources=services),))
+    world = SimWorld(config, MajorityChecker(), seed=1, ppm=(0.0, 0.0), offset_ns=(0, 0))
+    survivor = world.machines[1]
+    survivor.boot()
+    world.run(config.timing.initdead_ns / SECOND + 2)
+    assert list_reasons(survivor) == ["why-started-alone"]

@@ -7,7 +7,7 @@ confirmation of stored ownership are handled in `ownership_transfer`.
 from __future__ import annotations
 
 from hbcore.engine.groups.address_probe import VETOED_PROBE_GAP_NS
-from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.blockers import Blocker, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     UNSTARTED_PHASES,
@@ -356,8 +356,9 @@ def _refine_row_obstacle(
             return Obstacle.PEER_LATE
         case Obstacle.OWNERSHIP_UNVERIFIED if state.unprobed_nodes(group, now_ns):
             return Obstacle.PEER_PROBING
-        case Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
-            return Obstacle.HOST_ANSWERS
+        case Obstacle.HOST_ANSWERS | Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
+            is_only_assumed = not state.peer_base_ips and not state.peer.heard_ns  # there is no address to probe
+            return Blocker.STARTED_ALONE if is_only_assumed else Obstacle.HOST_ANSWERS
         case Obstacle.PROBING_ADDRESS if _may_still_be_stopping(state, group, inputs, now_ns):
             return Obstacle.PEER_STOPPING
         case Obstacle.ADDRESS_ANSWERS if inputs.connectivity is Connectivity.FAILED:
