@@ -25,7 +25,7 @@ from screens.dialogs.picker import PickerDialog
 
 MAX_LABEL_WIDTH = 20
 MAX_WIDTH = 100
-FRAME_WIDTH = 6  # the border, the padding, the cursor and the scrollbar
+FRAME_WIDTH = 7  # the border, the padding, the cursor and the scrollbar
 
 
 def _build_heading(text: str) -> Row:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import contextlib
 import shutil
 from collections.abc import AsyncIterator
@@ -92,7 +93,7 @@ async def test_visiting_every_page_changes_nothing_and_a_draft_survives_escape(
         for page in wizard.pages[1:]:
             await tui.press("pagedown")
             assert wizard.page == page and "hunter2" not in tui.text
-        await tui.until(lambda: "false (default)" in tui.text)
+        await tui.until(lambda: re.search(r"Exclusive +false.*\(default\)", tui.text) is not None)
         assert wizard.draft.build_request() == EditGroup(group="web")
 
         await tui.click("Resources")
