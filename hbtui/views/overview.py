@@ -320,7 +320,8 @@ class GroupTable:
             (4 + cell_len(get_resource_label(item)) for group in status.groups for item in group.resources), default=0
         )
         kept = list(range(_STRIP_CELL))
-        reserved = min(MAX_NAME_WIDTH, max(group_width, resource_width)) + 1 + NOTE_WIDTH
+        min_note_width = NOTE_WIDTH + node_width if has_clones else NOTE_WIDTH  # "primary node1"
+        reserved = min(MAX_NAME_WIDTH, max(group_width, resource_width)) + 1 + min_note_width
         spare = view.width - sum(column.width + 1 for column in columns) - reserved
         uptime_width = columns[-1].width + 1
         if has_history:

@@ -381,7 +381,7 @@ def test_16_node_maintenance_override_and_undo(c: SampleCluster, tmux: Tmux) -> 
     open_form(tmux, "c")
     apply(tmux)
     assert not c.read_mon("nodes/node[@maintenance='true']")
-    tmux.press_until("1", lambda screen: "UPTIME" in screen)
+    tmux.press_until("1", lambda screen: "FENCING   GROUPS" in screen)
 
     act(tmux, "app", "s", "move app node1 →")
     assert c.locate("web") in (["node2"], ["node3"])
