@@ -327,7 +327,8 @@ class GroupTable:
         if has_history:
             self._strip_width = next((width for width in STRIP_WIDTHS if width < spare + uptime_width), 0)
         if self._strip_width:
-            if self._strip_width >= spare:  # the strip says more than the uptime, which the details have too
+            # The strip says more than the uptime, which the details have too. Without wide gaps, columns run together.
+            if self._strip_width + len(columns) + 2 >= spare:
                 columns.pop()
                 kept.pop()
             columns.append(Column("LAST 24 H", self._strip_width))

@@ -125,7 +125,7 @@ async def test_mouse_selects_rows_folds_groups_and_opens_tabs_and_alarms() -> No
         await selects(tui, "group:192.168.100.106")
         await tui.press("end")
         await tui.shows("▸ app30")
-        await click_on(tui, "UPTIME")
+        await click_on(tui, "CHECK")
         assert tui.app.view.selection == "group:192.168.100.129", "the header covers a row that is scrolled away"
         await click_on(tui, "Events")
         await tui.until(lambda: isinstance(tui.app.view, EventsTab))
@@ -197,14 +197,14 @@ async def test_failing_group_stays_in_view_in_a_long_list_and_beside_a_long_mess
 
 async def test_tables_stay_in_place_during_an_incident_a_message_and_a_banner() -> None:
     async with running_tui(NARROW, shop_status()) as tui:
-        await tui.shows("UPTIME")
-        positions = [find_line(tui, title) for title in ("LINKS", "UPTIME")]
+        await tui.shows("CHECK")
+        positions = [find_line(tui, title) for title in ("LINKS", "CHECK")]
         region = tui.app.view.region
         lost = lose_first_node(shop_status())
         tui.cluster.update_status(nodes=lost.nodes, alarms=lost.alarms)
         tui.app.notify("a message", timeout=600)
         await tui.shows("node1 lost contact", "a message")
-        assert [find_line(tui, title) for title in ("LINKS", "UPTIME")] == positions
+        assert [find_line(tui, title) for title in ("LINKS", "CHECK")] == positions
         await tui.press("s")
         await tui.wait_for_preview()
         await tui.press("escape")
@@ -212,7 +212,7 @@ async def test_tables_stay_in_place_during_an_incident_a_message_and_a_banner() 
         tui.app.model.node_views.dual_run = DualRun(lost.groups[0], ("node1", "node2"), 0.0, 1.0)
         tui.app.check_split_brain()
         await tui.shows("██")
-        assert [find_line(tui, title) for title in ("LINKS", "UPTIME")] == positions
+        assert [find_line(tui, title) for title in ("LINKS", "CHECK")] == positions
 
 
 @pytest.mark.system

@@ -93,7 +93,7 @@ def measure_small_cluster(seconds: float) -> dict[str, float]:
 
 def measure_large_cluster(seconds: float, count: int) -> dict[str, float]:
     with fake_node("big") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
-        terminal.until(b"UPTIME", 30.0)
+        terminal.until(b"CHECK", 30.0)
         measure_idle(terminal, 3.0)  # warm up
         cpu, _bytes_s = measure_idle(terminal, seconds)
         latencies, cpu_times = measure_keys(terminal, count)
