@@ -157,7 +157,7 @@ def play_scenes(recorder: Recorder) -> None:
         tmux.press("Enter")
         recorder.hold(2.5)
     tmux.press("Escape")
-    tmux.shows("CHECK")
+    tmux.shows("STATE")
     tmux.press_until("A", lambda screen: "nodes 3/3" in screen)
     wait_until_healthy(tmux)
 

@@ -28,7 +28,7 @@ def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(tmp_p
         tmux.select(VIP)
         tmux.press_until("Enter", lambda screen: "Details of" in screen)
         tmux.shows(*(f"start on {node}: no space left on {MOUNT_POINT}" for node in HOST), seconds=90)
-        tmux.press_until("Escape", lambda screen: "CHECK" in screen)
+        tmux.press_until("Escape", lambda screen: "STATE" in screen)
 
         result = c.hbctl("node1", "resource", "disable", "mysql", "--yes")
         assert result.code == 0, result
