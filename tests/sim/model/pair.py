@@ -47,6 +47,7 @@ class NodeView(Struct, frozen=True):
     """The observable part of a node's state.
 
     `probing` is true while a probe round is in progress. `row` is the decision table row that matched last.
+    `has_heard_peer` is true if a heartbeat has arrived since hbcored started.
     """
 
     powered: bool
@@ -56,6 +57,7 @@ class NodeView(Struct, frozen=True):
     probed_vip: bool
     probing: bool
     row: str = ""
+    has_heard_peer: bool = False
 
 
 class FaultEvent(NamedTuple):
@@ -304,4 +306,5 @@ def _build_view(node: ModelNode) -> NodeView:
         node.probed_vip,
         node.pending_probe is not None,
         row,
+        node.engine is not None and bool(node.engine.state.peer.heard_ns),
     )

@@ -214,7 +214,9 @@ class Search:
             return f"unserved {gap}"
         for n, other in enumerate((views[1], views[0])):
             may_take_over = not other.powered or (other.frozen and self._gated) or two_way
-            if healthy[n] and reach.client[n] and reach.ping[n] and may_take_over:
+            # A node that has booted alone leaves an exclusive group to the operator (`wait_for_all` in safety.md).
+            waits_for_peer = not self._gated and not other.powered and not views[n].has_heard_peer
+            if healthy[n] and reach.client[n] and reach.ping[n] and may_take_over and not waits_for_peer:
                 return f"idle {gap}"
         # Without a ping node, a node cannot detect that its own interface has failed.
         gap = gap or ("" if self.pair.topology.has_ping_node else "H3")
