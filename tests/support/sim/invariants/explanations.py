@@ -90,6 +90,8 @@ def _iter_flaws(machine: SimMachine, statuses: Mapping[SimMachine, ClusterStatus
             yield f"R1: {machine.name} wrongly shows {group.reasons[0].code} for {group.name}"
     for advice in dict.fromkeys(iter_advice(status)):
         receiver = next((one for one in statuses if one.name == advice.node), machine)
+        if receiver.engine is None:  # its daemon has ended since it gave its status
+            continue
         if refusal := find_refusal(receiver, advice):
             yield f"R2: {machine.name} advises `{advice.command}` in {advice.source}, but refuses it with {refusal}"
 
