@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import contextlib
+import re
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
