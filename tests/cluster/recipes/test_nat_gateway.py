@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
 from functools import partial
 
 from tests.support.cluster.containers import VIP, Container
-from tests.support.cluster.recipe import GATEWAY, NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster, measure_outage
+from tests.support.cluster.rack import GATEWAY
+from tests.support.cluster.recipe import NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster, measure_outage
 
 pytestmark = NEEDS_CLEAN_SYSTEMS
 
@@ -22,14 +22,10 @@ ip address add {REMOTE}/32 dev lo
 """
 
 
-def run_on_network(cluster: RecipeCluster, script: str) -> None:
-    subprocess.run([*cluster.network.prefix, "sh", "-ec", script], check=True)
-
-
 def connect_to_provider(cluster: RecipeCluster, node: Container) -> None:
     """Give a node its `eth1`. The other end of that cable has the node's name."""
-    run_on_network(cluster, f"ip link add {node.name} type veth peer name eth1 netns {node.pid}")
-    run_on_network(cluster, f"ip link set {node.name} master provider up")
+    cluster.network.run(f"ip link add {node.name} type veth peer name eth1 netns {node.pid}")
+    cluster.network.run(f"ip link set {node.name} master provider up")
     node.run(f"ip link set eth1 up && ip route delete default && ip route add default via {GATEWAY} metric 100")
 
 
@@ -53,7 +49,7 @@ def test_client_reaches_the_provider_again(two_nodes: RecipeCluster) -> None:
     cluster = two_nodes
     node1, node2 = cluster.nodes.values()
     cluster.run_section(PAGE, "What you need")
-    run_on_network(cluster, CREATE_PROVIDER)
+    cluster.network.run(CREATE_PROVIDER)
     for node in cluster.nodes.values():
         connect_to_provider(cluster, node)
     cluster.run_section(PAGE, "Set it up")
@@ -64,9 +60,9 @@ def test_client_reaches_the_provider_again(two_nodes: RecipeCluster) -> None:
     outages_s = {"move": measure(partial(node2.run, "hbctl group move gateway node1 --yes"))}
     node2.run("hbctl group unpin gateway --yes")
     assert cluster.find_owner(VIP) is node1
-    outages_s["cable"] = measure(partial(run_on_network, cluster, "ip link set node1 down"))
+    outages_s["cable"] = measure(partial(cluster.network.run, "ip link set node1 down"))
     assert cluster.find_owner(VIP) is node2
-    run_on_network(cluster, "ip link set node1 up")
+    cluster.network.run("ip link set node1 up")
     cluster.wait_healthy()
     outages_s["power loss"] = measure(node2.power_off)
     assert find_source_address(cluster) == PUBLIC_ADDRESS

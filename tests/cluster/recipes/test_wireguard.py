@@ -15,7 +15,8 @@ from functools import partial
 import pytest
 
 from tests.support.cluster.containers import VIP, Container
-from tests.support.cluster.recipe import GATEWAY, NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster, measure_outage
+from tests.support.cluster.rack import GATEWAY
+from tests.support.cluster.recipe import NEEDS_CLEAN_SYSTEMS, WAIT_S, RecipeCluster, measure_outage
 
 pytestmark = [*NEEDS_CLEAN_SYSTEMS, pytest.mark.needs("nft")]
 
@@ -71,7 +72,7 @@ def test_client_gets_its_tunnel_back(two_nodes: RecipeCluster) -> None:
     node1, node2 = cluster.nodes.values()
     for machine in cluster.network.containers:
         machine.run(INSTALL_WIREGUARD_GO)
-    subprocess.run([*cluster.network.prefix, "sh", "-ec", CONFIGURE_ROUTER], check=True)
+    cluster.network.run(CONFIGURE_ROUTER)
     cluster.run_section(PAGE, "Set it up")
     cluster.wait_healthy()
     cluster.client.run(LEAVE_LAN)

@@ -118,7 +118,11 @@ class Network:
         self.prefix, self.directory = _enter_network(pid), directory
         self.containers: list[Container] = []
         self._pid, self._port_numbers = pid, itertools.count()
-        subprocess.run([*self.prefix, "sh", "-ec", BRIDGE_SCRIPT], check=True)
+        self.run(BRIDGE_SCRIPT)
+
+    def run(self, script: str) -> None:
+        """Run a shell script in the bridge's namespace. Raises CalledProcessError if a command fails."""
+        subprocess.run([*self.prefix, "sh", "-ec", script], check=True)
 
     def add(self, base: Path = HOST_ROOT, device: str = "eth0") -> Container:
         """Boot the next node with an empty overlay, and return it."""
@@ -131,7 +135,7 @@ class Network:
         """Give the namespace of `pid` the interface of a node, and return the name of its port on the bridge."""
         port, mac = f"port{next(self._port_numbers)}", f"02:68:62:00:00:{number:02x}"
         plug = f"ip link add {port} type veth peer name {device} address {mac} netns {pid}"
-        subprocess.run([*self.prefix, "sh", "-ec", f"{plug}; ip link set {port} master br0 up"], check=True)
+        self.run(f"{plug}; ip link set {port} master br0 up")
         script = f"ip addr add {NET}.{number}/24 dev {device}; ip link set {device} up; ip link set lo up"
         subprocess.run([*_enter_network(pid), "sh", "-ec", f"{script}; ip route add default via {NET}.254"], check=True)
         return port

@@ -102,7 +102,7 @@ class Guest(Container):
     def power_on(self) -> None:
         self._port = f"tap{self._number}"
         plug = f"ip tuntap add {self._port} mode tap vnet_hdr; ip link set {self._port} master br0 up"
-        subprocess.run([*self._network.prefix, "sh", "-ec", plug], check=True)
+        self._network.run(plug)
         argv = [*self._network.prefix, *DIE_WITH_PARENT, "unshare", "--mount", "--pid", "--fork", "--kill-child"]
         argv += ["sh", "-ec", HOST_SCRIPT, str(self._directory), str(self.base), *self._build_kernel_command()]
         with (self._directory / "console").open("ab") as console:

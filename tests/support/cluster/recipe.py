@@ -24,8 +24,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.clean_systems import MIRROR_HOST, bootstrap
-from tests.support.cluster.containers import NET, Container, Network, create_network
+from tests.support.cluster.containers import Container, Network, create_network
 from tests.support.cluster.queries import until
+from tests.support.cluster.rack import GATEWAY
 from tests.support.cluster.workstation import Workstation
 from tests.support.guides import RecipeStep, read_recipe
 from tests.support.processes.questions import confirm_questions
@@ -40,7 +41,6 @@ NEEDS_CLEAN_SYSTEMS = [
 SERVER_PACKAGES = (
     "systemd-sysv,dbus,ca-certificates,openssh-server,openssh-client,python3,nftables,iproute2,logrotate,procps,kmod"
 )
-GATEWAY = f"{NET}.254"
 WAIT_S = 120.0
 STABLE_S = 3.0  # an outage is over once the client has been served for this long without a failure
 
