@@ -5,7 +5,8 @@ translates them with gettext. `format_message` formats a message for this proces
 sent to a client. Neither fails on an unknown code or a missing argument.
 
 `time_format`, `text_width` and `short_names` format times, wrap text and shorten node names for display.
-`command_aliases` maps the commands of other cluster software to their hbctl equivalents.
+`command_aliases` maps the commands of other cluster software to their hbctl equivalents. `packages` has the
+names of the distributions' packages.
 """
 
 from __future__ import annotations

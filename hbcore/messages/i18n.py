@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from hbcore.messages.en import cli_help
+from hbcore.messages.packages import expand_packages
 from hbcore.messages.plural import Plural
 
 if TYPE_CHECKING:
@@ -71,7 +72,14 @@ def _(label: str) -> str:
 
 
 def translate_template(code: str, template: str, args: Mapping[str, object]) -> str:
-    """Return the English `template` of `code` in the current language. A `Plural` takes its count from `args`."""
+    """Return the English `template` of `code` in the current language, with the names of packages filled in.
+
+    A `Plural` takes its count from `args`.
+    """
+    return expand_packages(_find_translation(code, template, args))
+
+
+def _find_translation(code: str, template: str, args: Mapping[str, object]) -> str:
     if isinstance(template, Plural):
         count = template.get_count(args)
         if _translations:

@@ -59,7 +59,12 @@ QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
 MAX_CONCURRENT_CONNECTIONS = 32
 # The notes of `hbctl config check` that suggest a fix, or say that something was not checked.
-REPORTED_NOTES = ("drbd-check-ping-interval", "disk-not-verified", "agent-validation-unchecked")
+REPORTED_NOTES = (
+    "drbd-check-ping-interval",
+    "disk-claim-multipathd",
+    "disk-not-verified",
+    "agent-validation-unchecked",
+)
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
     "corosync",

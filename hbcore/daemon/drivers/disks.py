@@ -81,7 +81,7 @@ def _needs_release(run: RunOperation) -> bool:
     return bool(get_protected_device(run.resource))
 
 
-def _resolve_device(name: str) -> BlockDevice | None:
+def resolve_device(name: str) -> BlockDevice | None:
     """Return the block device for a mount(8) argument, or None."""
     path = to_device_path(name)
     return find_block_device(path) if path.startswith(DEVICE_DIRS) else None
@@ -261,17 +261,17 @@ class ReleaseCheck:
                     continue
                 if not entry.has_run or entry.resource.service_id == resource.service_id:
                     continue
-                if _resolve_device(self._mounted.get(entry.resource.instance_name, name)) == device:
+                if resolve_device(self._mounted.get(entry.resource.instance_name, name)) == device:
                     return True
         directories = {mount.directory for mount in list_mounts()}
         boot_mounts = iter_boot_mounts(read_text(FSTAB))
-        return any(directory in directories and _resolve_device(path) == device for path, directory in boot_mounts)
+        return any(directory in directories and resolve_device(path) == device for path, directory in boot_mounts)
 
     def _remember(self, resource: Resource) -> None:
         name = get_protected_device(resource)
-        device = _resolve_device(name)
+        device = resolve_device(name)
         if not name.startswith("/"):  # mount(8) finds a UUID or label even without udev's link, or on another path
-            device = _resolve_device(_find_mount_source(resource)) or device
+            device = resolve_device(_find_mount_source(resource)) or device
         if device is None or self._mounted.get(resource.instance_name) == device.path:
             return
         self._forget(resource)
@@ -333,7 +333,7 @@ def _describe_wrong_mount(resource: Resource, mount: MountEntry | None) -> str:
     uses_loop = any(option.startswith(_LOOP_OPTIONS) for option in resource.mount_options)
     if fstype in ("", "auto", *SHARE_PORTS) and is_network_share(name):
         is_wrong = mount.source.startswith("/dev/")
-    elif uses_loop or _resolve_device(get_protected_device(resource)) is None:
+    elif uses_loop or resolve_device(get_protected_device(resource)) is None:
         is_wrong = False
     else:
         is_diskless = mount.fstype in (*SHARE_PORTS, "tmpfs")
@@ -422,7 +422,7 @@ class StandbyClaims:
             return coded("disk-ambiguous", device=disk.device)
         if disk not in self._stale:
             return ""
-        device = _resolve_device(disk.device)
+        device = resolve_device(disk.device)
         if device is not None and run.group in self._groups and block_devices.is_mounted(device):
             return coded("disk-stale-mount", device=disk.device, holder=self._stale[disk].holder)
         del self._stale[disk]
@@ -456,7 +456,7 @@ class StandbyClaims:
         if previous := self._claims.get(disk):
             await previous.wait_released(HELPER_TIMEOUT_S)
         while True:
-            device = _resolve_device(disk.device)
+            device = resolve_device(disk.device)
             result = ClaimResult.UNKNOWN
             if device is not None and self._may_claim(disk, device) and not self._has_helper(device):
                 result = await self._hold(disk, device)
@@ -473,7 +473,7 @@ class StandbyClaims:
             result = await claim.acquire()
             if result is ClaimResult.HELD:
                 self._busy.pop(disk, None)
-                while claim.is_active and _resolve_device(disk.device) == device and self._may_claim(disk, device):
+                while claim.is_active and resolve_device(disk.device) == device and self._may_claim(disk, device):
                     await sleep_until_tick(CLAIM_POLL_INTERVAL_S)
             return result
         finally:

@@ -25,6 +25,7 @@ from hbcore.host.procfs import ROOT, MountEntry, list_directory, list_mounts, li
 _PLAIN_DISK = re.compile(r"(sd|vd|xvd|ubd)[a-z]+|nvme\d+n\d+|loop\d+")
 _MULTIPATH_PREFIXES = ("sd", "nvme")  # multipath.conf(5): the other plain disks are blacklisted by default
 _MULTIPATH_DAEMONS = ("sbin/multipathd", "usr/sbin/multipathd")
+_MULTIPATH_UNIT = "etc/systemd/system/multipathd.service"  # a link to /dev/null while it is masked
 _SYSFS_MOUNT_PATTERNS = ("ext4/{}", "xfs/{}", "btrfs/*/devices/{}")  # in /sys/fs
 _CONTENT_LINK = re.compile(r"/dev/(disk/by-(?:part)?(?:uuid|label)/.+)")  # a copy of a disk gets these links too
 _EXIT_POLL_INTERVAL_S = 0.005
@@ -175,12 +176,27 @@ def is_claimable(sysfs_dir: Path, root: Path = ROOT) -> bool:
 
     An open volume of LVM, multipath, MD or DRBD cannot be deactivated, and multipath cannot add a claimed path.
     """
-    disk = sysfs_dir.parent if (sysfs_dir / "partition").exists() else sysfs_dir
+    return is_plain_disk(sysfs_dir) and not is_left_to_multipath(sysfs_dir, root)
+
+
+def is_plain_disk(sysfs_dir: Path) -> bool:
+    """True for a disk or partition that is neither a volume of another storage layer nor used by one."""
+    disk = _find_whole_disk(sysfs_dir)
     if not _PLAIN_DISK.fullmatch(disk.name):
         return False
-    if any(list_directory(disk / "holders")) or any(list_directory(sysfs_dir / "holders")):
+    return not any(list_directory(disk / "holders")) and not any(list_directory(sysfs_dir / "holders"))
+
+
+def is_left_to_multipath(sysfs_dir: Path, root: Path = ROOT) -> bool:
+    """True for a SCSI or NVMe disk or partition if multipathd is installed and not masked."""
+    if not _find_whole_disk(sysfs_dir).name.startswith(_MULTIPATH_PREFIXES):
         return False
-    return not (disk.name.startswith(_MULTIPATH_PREFIXES) and any((root / p).exists() for p in _MULTIPATH_DAEMONS))
+    is_installed = any((root / path).exists() for path in _MULTIPATH_DAEMONS)
+    return is_installed and os.path.realpath(root / _MULTIPATH_UNIT) != os.devnull
+
+
+def _find_whole_disk(sysfs_dir: Path) -> Path:
+    return sysfs_dir.parent if (sysfs_dir / "partition").exists() else sysfs_dir
 
 
 def is_mounted(device: BlockDevice) -> bool:

@@ -502,7 +502,8 @@ YAML = {
     "file with mode 600, and list that file's path instead",
     "too-many-alert-recipients": "too many alert recipients (maximum: {max})",
     "too-many-fence-devices": "too many fence devices (maximum: {max})",
-    "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: apt install fence-agents",
+    "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: install the fence agents "
+    "(<package:fence-agents>)",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "
     "temporarily while changing the node list; remove it if no change is in progress",
     "arp-untrusted-unfenced": "`arp_replies: untrusted` needs a majority or power fencing: add a witness, or a power "
@@ -581,8 +582,8 @@ HOST_CHECKS = {
     "systemd:{unit}",
     "script-missing-near-unit": "script {kind} not found in {dir} or /etc/init.d; did you mean {closest} or "
     "systemd:{unit}?",
-    "agent-missing": "OCF agent {kind} not found ({path}): install the Debian package resource-agents, or put the "
-    "agent at that path",
+    "agent-missing": "OCF agent {kind} not found ({path}): install the resource agents "
+    "(<package:resource-agents>), or put the agent at that path",
     "agent-missing-near": "OCF agent {kind} not found ({path}); did you mean ocf:{closest}?",
     "unit-missing": "systemd unit {kind} not found: install its package, or use a name shown by `systemctl`",
     "unit-missing-near": "systemd unit {kind} not found; did you mean {closest}?",
@@ -623,6 +624,9 @@ HOST_CHECKS = {
     "nfs",
     "agent-validation-unchecked": "not checked: the parameters of {resource}, because its validate-all did not finish",
     "agent-validation-failed": "the agent for {resource} failed validation on this node: {output}",
+    "disk-claim-multipathd": "multipathd, a default on Ubuntu, turns off the claim on {device}, so a standby could "
+    "mount it by mistake. If this node has no multipath disk, run: "
+    "systemctl mask --now multipathd.service multipathd.socket",
     "disk-not-verified": "{device} is not present on this node, so an earlier resource must provide it",
     "mount-point-missing": "mount point {path} does not exist on this node: mkdir -p {path}",
     "mount-point-link": "another user can replace a symbolic link in {directory}, and so redirect the mount. No gate "

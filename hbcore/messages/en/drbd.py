@@ -37,7 +37,7 @@ MESSAGES: dict[str, str] = {
     "drbd-config-handler-unusable": "the fence-peer handler of {name} cannot run: {path} is missing or not executable",
     "drbd-config-host-count": "DRBD resource {name} must be defined for exactly two hosts, not {count}",
     # The driver
-    "drbd-tool-missing": "{program} is not installed: install the package drbd-utils",
+    "drbd-tool-missing": "{program} is not installed: install DRBD's tools (<package:drbd>)",
     "drbd-name-invalid": "`{name}` is not the name of a DRBD resource: correct drbddisk::NAME in haresources",
     "drbd-query-failed": "`{command}` failed: {output}. Check /etc/drbd.d and the version of drbd-utils",
     "drbd-query-timeout": "`{command}` did not finish within {seconds} s: check the kernel log",

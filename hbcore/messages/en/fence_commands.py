@@ -5,10 +5,10 @@ MESSAGES: dict[str, str] = {
     "help-fence-list": "List the fence devices and unprotected nodes. Devices are tried in the order of their LEVEL, "
     "and all devices of a level must succeed. No device is contacted; use `hbctl fence test` for that.",
     "example-fence-list": "hbctl fence list",
-    "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the package "
-    "fence-agents on all nodes first. The password is stored in a private file on each node. The device is then tested "
-    "from the other nodes, without powering anything off. To use a watchdog instead, with three or more nodes, run "
-    "`hbctl config set watchdog /dev/watchdog`.",
+    "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the fence agents "
+    "on all nodes first (<package:fence-agents>). The password is stored in a private file on each node. The device is "
+    "then tested from the other nodes, without powering anything off. To use a watchdog instead, with three or more "
+    "nodes, run `hbctl config set watchdog /dev/watchdog`.",
     "example-fence-add": "hbctl fence add node1 fence_ipmilan ip=10.0.0.11 lanplus=1 username=admin password=-\n"
     "hbctl fence add node2 fence_apc ip=10.0.0.20 plug=4 username=apc --password-file apc.txt --fallback\n"
     "hbctl fence add node3 fence_virsh ip=kvm1 plug=node3 username=root identity_file=/root/.ssh/id_ed25519",
@@ -74,7 +74,8 @@ MESSAGES: dict[str, str] = {
     "It replaces fence devices only with three or more nodes.",
     "fence-agent-manual": "Manual fencing needs no device. When a node is lost, verify that it is powered off, and run "
     "`hbctl fence confirm NODE`.",
-    "fence-agent-missing": "{agent} is not installed on {node}. Install the package fence-agents on all nodes.",
+    "fence-agent-missing": "{agent} is not installed on {node}. Install the fence agents on all nodes "
+    "(<package:fence-agents>).",
     "fence-agent-misspelled": "{agent} is not installed on {node}. Did you mean {closest}?",
     "fence-cuts-power": "Set to true to confirm that this agent powers the node off. Disconnecting it is not enough.",
     "fence-no-metadata": "{agent} returned no valid metadata. To see why, run `{agent} -o metadata` on the node.",

@@ -171,8 +171,8 @@ PROBLEMS = {
     "import-no-instance": "there is no vrrp_instance, so there is no cluster to import: hbcored does not run a load "
     "balancer on a single node",
     "import-no-address": "{name} has no virtual IP, so its group contains ocf:heartbeat:Dummy from the "
-    "resource-agents package. Without an address to probe, there is no takeover while the silent owner's host still "
-    "answers",
+    "resource agents (<package:resource-agents>). Without an address to probe, there is no takeover while the silent "
+    "owner's host still answers",
     "import-same-addresses": "{name} duplicates {other}: remove one of them",
     "import-unit-missing": "{nodes}: no instance or sync group has the same virtual IPs as {name}. Make the files "
     "agree",

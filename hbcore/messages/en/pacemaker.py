@@ -254,7 +254,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-address-used": "{ip} is already used by {group}.",
     "pcmk-no-script": "Script {kind} not found in /etc/init.d.",
     "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {closest}?",
-    "pcmk-no-fence-agent": "{name} returned no metadata. The common agents are in Debian's fence-agents package. To "
+    "pcmk-no-fence-agent": "{name} returned no metadata. Install the fence agents (<package:fence-agents>). To "
     "list them: hbctl agent list --class stonith",
     "pcmk-host_list": "Space-separated list of the nodes that it can fence. By default, the device is queried.",
     "pcmk-host_map": "Maps node names to the device's port names: node1:plug1;node2:plug2",

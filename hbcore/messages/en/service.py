@@ -53,7 +53,7 @@ MESSAGES: dict[str, str] = {
     "start-no-systemd": "{node} does not run systemd. Start `hbcored` there with its own init system.",
     "start-no-unit": "hbcored.service is not installed on {node}. Run `hbctl system install service` there.",
     "restart-step": "Reload hbcored on {node}",
-    "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
+    "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from the "
     "heartbeat package, remove that package first.",
     "install-failed": "Cannot write {path}: {error}",
     "help-service-pacemaker": "on a Pacemaker node: install the service that sends alerts, records history and "
@@ -116,8 +116,8 @@ MESSAGES: dict[str, str] = {
     "firewall-config-error": "{location}: {error} (fix this, then run `hbctl system firewall` again; `hbctl config "
     "check {path}` lists all problems)",
     "firewall-nftables": "nftables; add the rules to /etc/nftables.conf to make them persistent",
-    "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save (Debian's "
-    "iptables-persistent)",
+    "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save, or service iptables "
+    "save on Red Hat (<package:iptables>)",
     "firewall-firewalld": "firewalld, in the default zone (--zone=ZONE for another)",
     "firewall-ufw": "ufw",
     "firewall-nothing": "Heartbeats use only serial links, so no firewall rules are needed.",
@@ -153,6 +153,8 @@ MESSAGES: dict[str, str] = {
     "automatically.",
     "man-hbcored-exits": "0: stopped on request, with all resources released. 1: failed to start (see standard "
     "error), or could not release all resources.",
+    "man-guides": "Messages and manual pages cite guides by paths such as docs/guide/fencing.md. These are relative to "
+    "/usr/share/doc/hbtui, or to the source tree. The list of all guides is docs/index.md.",
     "man-ha-cf-about": "cluster configuration file of hbcored",
     "man-ha-cf": "hbcored reads heartbeat's /etc/ha.d/ha.cf. This page describes how each directive is handled. "
     "Unsupported directives that would be dangerous to ignore are rejected; hbctl config check shows their location "

@@ -1,8 +1,7 @@
 """Messages of the TUI's demo mode. A hint must fit on one line of 80 columns, after its prefix."""
 
 MESSAGES: dict[str, str] = {
-    "tui-demo-pacemaker": "The Pacemaker demo requires root and these packages: apt-get install pacemaker "
-    "pacemaker-cli-utils",
+    "tui-demo-pacemaker": "The Pacemaker demo requires root and Pacemaker (<package:pacemaker>).",
     "tui-demo-pacemaker-once": "hbtui: the Pacemaker demo requires a terminal, and does not support --once or --json.",
     "tui-demo-scenarios": "hbtui: unknown demo scenario {scenario} (available: {known})",
     # The client's line

@@ -41,7 +41,7 @@ MESSAGES: dict[str, str] = {
     "tui-fencing-no-device": "{node} has no fence device.",
     "tui-fencing-several": "{node} has several devices. Remove this one and add it again.",
     "tui-fencing-agents": "Choose the fence agent for {node}",
-    "tui-fencing-no-agents": "No fence agents are installed. Install the package fence-agents on all nodes.",
+    "tui-fencing-no-agents": "No fence agents are installed. Install them on all nodes (<package:fence-agents>).",
     "tui-fencing-add": "Add fence device {agent}",
     "tui-fencing-edit": "Edit fence device {agent} of {node}",
     "tui-fencing-remove": "Remove fence device {agent} of {node}",
