@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all test-newest unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm dist installed lint-workflow clean
+	debian13 differential generate golden snapshots translations docs pictures demo lock deb rpm check-tag dist publish installed lint-workflow clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -107,13 +107,23 @@ debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build
 	@scripts/setup clean-systems
 	@$(BIN)/python -m tests.tools.debian13 $(ARGS)
 
-deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
+deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/ (ARGS=--architecture=arm64: for another machine)
 	@scripts/setup venv
-	@$(BIN)/python scripts/package.py $@
+	@$(BIN)/python -m scripts.package $@ $(ARGS)
 
-dist: ## build a release of the last commit in dist/: wheel, sdist, both packages and SHA256SUMS
+check-tag: ## fail unless TAG, such as v1.0.0, names the version and the last commit
+	@scripts/setup venv
+	@$(BIN)/python -m scripts.package check-tag "$${TAG:-}"
+
+dist: ## build a release of the last commit in dist/: deb and rpm for amd64 and arm64, wheel, sdist and SHA256SUMS
 	@scripts/setup clean-systems
-	@$(BIN)/python scripts/package.py dist
+	@$(BIN)/python -m scripts.package dist
+
+publish: check-tag ## create the GitHub release of TAG with the files of `make dist` (needs gh); see docs/internals/releasing.md
+	@cd dist && grep -qF "hbtui-$${TAG#v}.tar.gz" SHA256SUMS && sha256sum --check --quiet SHA256SUMS
+	@cd dist && gh release create "$$TAG" --verify-tag $(if $(findstring rc,$(TAG)),--prerelease) --title "hbtui $${TAG#v}" \
+		--notes "The changes are in CHANGELOG.md, and the instructions in docs/guide/install.md." \
+		SHA256SUMS $$(awk '{ print $$2 }' SHA256SUMS)
 
 installed: ## test each way to install, and Debian's own services under faults, on clean systems (root; ARGS=--help lists the parts)
 	@scripts/setup clean-systems

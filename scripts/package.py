@@ -1,7 +1,4 @@
-"""Build packages in dist/ from this tree and its pinned libraries.
-
-    package.py deb|rpm [VERSION]   one package of the working tree
-    package.py dist                a release of the last commit: wheel, sdist, both packages and their checksums
+"""Build packages in dist/ from this tree and its pinned libraries: `python -m scripts.package`.
 
 This script defines the file layout; the metadata and maintainer scripts are in scripts/package. Builds are
 reproducible: the same commit gives the same bytes. See docs/decisions/0028-packages.md for the design.
@@ -9,6 +6,7 @@ reproducible: the same commit gives the same bytes. See docs/decisions/0028-pack
 
 from __future__ import annotations
 
+import argparse
 import gzip
 import hashlib
 import os
@@ -18,15 +16,20 @@ import shutil
 import stat
 import subprocess
 import sys
+import tomllib
 import zipfile
 from collections.abc import Iterator, Mapping
+from email.utils import formatdate
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from hbcore import __version__
 from hbcore.admin.install.components import render_package_files
 from hbcore.cli.install.documentation import render_documentation
+from hbcore.messages.packages import PackageNames
 from hbcore.model import heartbeat
+from scripts import package_docs
 
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
 DIST_DIR = SOURCE_ROOT / "dist"
@@ -34,7 +37,11 @@ PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
 # One package supports all of these, which covers Debian 12 and 13, Ubuntu 24.04, and RHEL 9 and 10.
 PYTHON_VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 GLIBC_VERSION = "2.28"  # that of RHEL 8; the upstream wheels for it are used unmodified
-ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # kernel name to Debian name
+ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}  # Debian's name to that of the kernel, RPM and wheels
+BUILD_TOOLS = {
+    "deb": ("dpkg-deb", PackageNames("dpkg", "dpkg", "dpkg, from EPEL")),
+    "rpm": ("rpmbuild", PackageNames("rpm", "rpm", "rpm-build")),
+}
 SOURCE_PACKAGES = ("hbcore", "hbtui", "screens")
 PROGRAMS = {
     "hbctl": ("bin", "hbcore.cli.hbctl"),
@@ -45,10 +52,62 @@ STATE_DIR = "var/lib/hbcore"
 INSTALL_DIR = "usr/lib/hbtui"
 
 
-def main(kind: str, version: str = "") -> None:
-    artifacts = build_release() if kind == "dist" else [build_package(kind, version)]
+class Build(NamedTuple):
+    """The files of a package, and what describes them.
+
+    Attributes:
+        root: The tree to pack. Its parent is a directory for other temporary files.
+        version: The version, as Python writes it.
+        architecture: A key of `ARCHITECTURES`.
+        commit_time: The time of all files, in Unix seconds.
+        libraries: The bundled libraries.
+    """
+
+    root: Path
+    version: str
+    architecture: str
+    commit_time: int
+    libraries: list[package_docs.Library]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    commands = parser.add_subparsers(dest="command", required=True)
+    for kind in BUILD_TOOLS:
+        command = commands.add_parser(kind, help="build one package of the working tree")
+        command.add_argument("--architecture", default=platform.machine(), help="amd64 or arm64 (default: this host's)")
+        command.add_argument("--version", default="", help="default: numbered by the commit")
+    commands.add_parser("dist", help="build a release of the last commit")
+    commands.add_parser("check-tag", help="fail unless a tag names this version and commit").add_argument("tag")
+    options = parser.parse_args()
+    if options.command == "check-tag":
+        check_tag(options.tag)
+        return
+    if options.command == "dist":
+        artifacts = build_release()
+    else:
+        artifacts = [build_package(options.command, resolve_architecture(options.architecture), options.version)]
     for artifact in artifacts:
         print(f"{artifact.relative_to(SOURCE_ROOT)}  {artifact.stat().st_size / 1e6:.1f} MB")
+
+
+def resolve_architecture(name: str) -> str:
+    """Return Debian's name of an architecture, given either name. Exits if there are no packages for it."""
+    for architecture, machine in ARCHITECTURES.items():
+        if name in (architecture, machine):
+            return architecture
+    sys.exit(
+        f"There is no package for the architecture {name}. To build for another machine, add "
+        f"ARGS=--architecture=NAME, with {' or '.join(ARCHITECTURES)}. Other 64-bit systems can install from source."
+    )
+
+
+def check_tag(tag: str) -> None:
+    """Exit unless `tag` is "v" followed by the version, and is a tag of the last commit."""
+    if tag != f"v{__version__}":
+        sys.exit(f"The tag is '{tag}', but the version in hbcore/__init__.py needs TAG=v{__version__}.")
+    if tag not in run_git("tag", "--points-at=HEAD").split():
+        sys.exit(f"The last commit does not have the tag {tag}.")
 
 
 def build_release() -> list[Path]:
@@ -56,7 +115,10 @@ def build_release() -> list[Path]:
     if changes := run_git("status", "--porcelain"):
         sys.exit(f"A release is built from the last commit. Commit or remove these changes:\n{changes}")
     shutil.rmtree(DIST_DIR, ignore_errors=True)
-    artifacts = [build_package("rpm", __version__), build_package("deb", __version__), *build_sdist_and_wheel()]
+    artifacts = [
+        build_package(kind, architecture, __version__) for architecture in ARCHITECTURES for kind in BUILD_TOOLS
+    ]
+    artifacts += build_sdist_and_wheel()
     checksums = DIST_DIR / "SHA256SUMS"
     checksums.write_text(
         "".join(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in artifacts)
@@ -93,18 +155,18 @@ def run_git(*arguments: str) -> str:
     return subprocess.run(["git", *arguments], cwd=SOURCE_ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def build_package(kind: str, version: str) -> Path:
+def build_package(kind: str, architecture: str, version: str) -> Path:
     """Build the "deb" or "rpm" package of the working tree. An empty `version` numbers it by its commit."""
-    program, package = {"deb": ("dpkg-deb", "dpkg"), "rpm": ("rpmbuild", "rpm")}[kind]
+    program, packages = BUILD_TOOLS[kind]
     if shutil.which(program) is None:
-        sys.exit(f"This takes the program {program}: apt-get install {package}")
+        sys.exit(f"{program} is missing. Install its package ({packages}).")
     os.umask(0o022)  # dpkg-deb refuses a control directory with another mode
     build_dir = SOURCE_ROOT / "build/package"
     shutil.rmtree(build_dir, ignore_errors=True)
     root = build_dir / "root"
     site_packages = root / INSTALL_DIR / f"lib/python{PYTHON_VERSIONS[0]}/site-packages"
-    shutil.copytree(prepare_libraries(), site_packages)
-    print(f"Building the {kind} package ...", file=sys.stderr)
+    shutil.copytree(prepare_libraries(architecture), site_packages)
+    print(f"Building the {kind} package for {architecture} ...", file=sys.stderr)
     for name in SOURCE_PACKAGES:
         shutil.copytree(SOURCE_ROOT / name, site_packages / name, ignore=shutil.ignore_patterns("__pycache__"))
     for python in PYTHON_VERSIONS[1:]:
@@ -115,32 +177,45 @@ def build_package(kind: str, version: str) -> Path:
     init_file.write_text(init_file.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
     create_launchers(root)
     write_file(root / INSTALL_DIR / "wire-version", f"{heartbeat.VERSION}\n")  # read by the next package's preinst
-    for path, text in render_documentation("from the package hbtui", translated=False).items():
+    documentation = render_documentation("from the package hbtui", translated=False)
+    for path, text in (documentation | package_docs.render_manual_pages()).items():
         write_file(root / "usr/share" / path, text)
+    package_docs.copy_guides(root)
+    libraries = package_docs.list_libraries(site_packages)
+    package_docs.copy_licenses(libraries, root)
     for path, text in render_package_files(f"/{INSTALL_DIR}/bin").items():
         write_file(root / path.lstrip("/"), text)
     for directory in ("etc/ha.d/resource.d", STATE_DIR):
         (root / directory).mkdir(parents=True)
     DIST_DIR.mkdir(exist_ok=True)
-    return {"deb": build_deb, "rpm": build_rpm}[kind](root, build_dir, version, commit_time)
+    build = Build(root, version, architecture, commit_time, libraries)
+    return build_deb(build) if kind == "deb" else build_rpm(build)
+
+
+def to_file_name(kind: str, architecture: str, version: str) -> str:
+    """Return the name of a "deb" or "rpm" package in dist/.
+
+    It keeps the Python version, because download sites replace a tilde, which would break SHA256SUMS.
+    """
+    if kind == "deb":
+        return f"hbtui_{version}_{architecture}.deb"
+    return f"hbtui-{version}-1.{ARCHITECTURES[architecture]}.rpm"
 
 
 def to_package_version(version: str) -> str:
-    """Convert a Python version for dpkg and rpm, which sort 1.0.0~rc1 before 1.0.0, but 1.0.0rc1 after it.
-
-    File names keep the Python version, because download sites replace the tilde, which would break SHA256SUMS.
-    """
+    """Convert a Python version for dpkg and rpm, which sort 1.0.0~rc1 before 1.0.0, but 1.0.0rc1 after it."""
     return re.sub(r"(?<=\d)(?=(?:a|b|rc)\d)", "~", version, count=1)
 
 
-def prepare_libraries() -> Path:
+def prepare_libraries(architecture: str) -> Path:
     """Return a directory with the pinned libraries for all supported Python versions.
 
     One directory is enough, because extension modules have the Python version in their file name and all other files
     are identical. It is cached until requirements.lock or PYTHON_VERSIONS changes.
     """
     lock = (SOURCE_ROOT / "requirements.lock").read_text()
-    cache_dir = SOURCE_ROOT / "build/libraries" / hashlib.sha256(f"{lock}{PYTHON_VERSIONS}".encode()).hexdigest()[:16]
+    digest = hashlib.sha256(f"{lock}{PYTHON_VERSIONS}".encode()).hexdigest()[:16]
+    cache_dir = SOURCE_ROOT / "build/libraries" / architecture / digest
     if cache_dir.exists():
         return cache_dir
     shutil.rmtree(cache_dir.parent, ignore_errors=True)
@@ -148,12 +223,12 @@ def prepare_libraries() -> Path:
     del pins["setuptools"]  # only needed to install from source
     (SOURCE_ROOT / "build").mkdir(exist_ok=True)
     with TemporaryDirectory(dir=SOURCE_ROOT / "build") as temp_dir:
-        merged = fetch_wheels(Path(temp_dir), PYTHON_VERSIONS[0], pins)
+        merged = fetch_wheels(Path(temp_dir), architecture, PYTHON_VERSIONS[0], pins)
         tag = f"cp{PYTHON_VERSIONS[0].replace('.', '')}"
         wheels = [path for path in merged.glob("*/WHEEL") if f"{tag}-{tag}" in path.read_text()]
         version_specific = [path.parent.name.partition("-")[0].replace("_", "-").lower() for path in wheels]
         for python in PYTHON_VERSIONS[1:]:
-            extra = fetch_wheels(Path(temp_dir), python, {name: pins[name] for name in version_specific})
+            extra = fetch_wheels(Path(temp_dir), architecture, python, {name: pins[name] for name in version_specific})
             for path in iter_files(extra):
                 target = merged / path.relative_to(extra)
                 if not target.exists():
@@ -164,17 +239,17 @@ def prepare_libraries() -> Path:
                     )
         for path in merged.glob("yaml/_yaml.*.so"):  # PyYAML works without its bundled libyaml
             path.unlink()
-        cache_dir.parent.mkdir()
+        cache_dir.parent.mkdir(parents=True)
         merged.rename(cache_dir)
     return cache_dir
 
 
-def fetch_wheels(directory: Path, python: str, pins: Mapping[str, str]) -> Path:
+def fetch_wheels(directory: Path, architecture: str, python: str, pins: Mapping[str, str]) -> Path:
     """Install the pinned wheels for a Python version below `directory`, verifying their hashes, and return the path."""
-    print(f"Fetching the libraries for Python {python} ...", file=sys.stderr)
+    print(f"Fetching the libraries for Python {python} on {architecture} ...", file=sys.stderr)
     lock = directory / "lock"
     target = directory / python
-    machine = platform.machine()
+    machine = ARCHITECTURES[architecture]
     lock.write_text("".join(pins.values()))
     pip = [sys.executable, "-Pm", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
     platforms = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
@@ -240,7 +315,12 @@ def finalize_tree(root: Path, commit_time: int) -> None:
 
 
 def fill_template(name: str, **values: object) -> str:
+    """Return a file of scripts/package with each @NAME@ filled in. The owner's details come from pyproject.toml."""
+    project = tomllib.loads((SOURCE_ROOT / "pyproject.toml").read_text())["project"]
     substitutions = {
+        "URL": project["urls"]["Homepage"],
+        "MAINTAINER": "{name} <{email}>".format_map(project["maintainers"][0]),
+        "AUTHORS": ", ".join(author["name"] for author in project["authors"]),
         "FIRST": PYTHON_VERSIONS[0],
         "AFTER": f"3.{int(PYTHON_VERSIONS[-1][2:]) + 1}",
         "LIBC": GLIBC_VERSION,
@@ -250,48 +330,60 @@ def fill_template(name: str, **values: object) -> str:
     return re.sub(r"@([A-Z]+)@", lambda match: str(substitutions[match[1]]), (PACKAGING_DIR / name).read_text())
 
 
-def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
-    architecture = ARCHITECTURES[platform.machine()]
-    zsh, logrotate = root / "usr/share/zsh", root / "etc/logrotate.d/hbtui"
+def build_deb(build: Build) -> Path:
+    root = build.root
+    zsh = root / "usr/share/zsh"
     (zsh / "site-functions").rename(zsh / "vendor-completions")
     # Debian's heartbeat package rotates the same log files, which logrotate would report as an error.
+    logrotate = root / "etc/logrotate.d/hbtui"
     logrotate.write_text(logrotate.read_text().replace("    missingok\n", "    missingok\n    ignoreduplicates\n"))
-    doc_dir = root / "usr/share/doc/hbtui"
-    write_file(doc_dir / "copyright", (PACKAGING_DIR / "copyright").read_text())
+    doc_dir = root / package_docs.DOC_DIR
+    stanzas = [package_docs.render_copyright(library, root) for library in build.libraries]
+    write_file(doc_dir / "copyright", "\n".join([fill_template("copyright"), *stanzas]))
     write_file(root / "usr/share/lintian/overrides/hbtui", (PACKAGING_DIR / "overrides").read_text())
-    (doc_dir / "changelog.gz").write_bytes(gzip.compress((SOURCE_ROOT / "CHANGELOG.md").read_bytes(), mtime=0))
-    finalize_tree(root, commit_time)
+    version = to_package_version(build.version)
+    changelog = fill_template("changelog", VERSION=version, DATE=formatdate(build.commit_time))
+    (doc_dir / "changelog.gz").write_bytes(gzip.compress(changelog.encode(), mtime=0))
+    finalize_tree(root, build.commit_time)
     regular_files = [path for path in iter_files(root) if not path.is_symlink()]
     sums = "".join(
         f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n" for path in regular_files
     )
     size = sum(path.lstat().st_size + 1023 >> 10 for path in regular_files)
     write_file(root / "DEBIAN/md5sums", sums)
-    control = fill_template("control", VERSION=to_package_version(version), ARCHITECTURE=architecture, SIZE=size)
+    control = fill_template("control", VERSION=version, ARCHITECTURE=build.architecture, SIZE=size)
     write_file(root / "DEBIAN/control", control)
     write_file(root / "DEBIAN/conffiles", "".join(f"/{path.relative_to(root)}\n" for path in iter_files(root / "etc")))
     write_file(root / "DEBIAN/triggers", (PACKAGING_DIR / "triggers").read_text())
     for script in ("preinst", "postinst", "prerm", "postrm"):
         write_file(root / "DEBIAN" / script, fill_template(script), 0o755)
-    artifact = DIST_DIR / f"hbtui_{version}_{architecture}.deb"
+    artifact = DIST_DIR / to_file_name("deb", build.architecture, build.version)
     argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", str(root), str(artifact)]
-    subprocess.run(
-        argv, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)}
-    )
+    environment = {**os.environ, "SOURCE_DATE_EPOCH": str(build.commit_time)}
+    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
     return artifact
 
 
-def build_rpm(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
-    finalize_tree(root, commit_time)
+def build_rpm(build: Build) -> Path:
+    finalize_tree(build.root, build.commit_time)
+    build_dir = build.root.parent
     spec = build_dir / "hbtui.spec"
-    preinst = fill_template("preinst")
-    write_file(spec, fill_template("hbtui.spec", VERSION=to_package_version(version), ROOT=root, PREINST=preinst))
+    text = fill_template(
+        "hbtui.spec",
+        VERSION=to_package_version(build.version),
+        LICENSES=package_docs.join_licenses(library.license for library in build.libraries),
+        ROOT=build.root,
+        PREINST=fill_template("preinst"),
+    )
+    write_file(spec, text)
     settings = {"_topdir": build_dir / "rpm", "_buildhost": "hbtui", "use_source_date_epoch_as_buildtime": 1}
-    argv = ["rpmbuild", "-bb", "--quiet", *(f"--define={name} {value}" for name, value in settings.items()), str(spec)]
-    subprocess.run(argv, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)})
+    argv = ["rpmbuild", "-bb", "--quiet", f"--target={ARCHITECTURES[build.architecture]}-linux", str(spec)]
+    argv += [f"--define={name} {value}" for name, value in settings.items()]
+    environment = {**os.environ, "SOURCE_DATE_EPOCH": str(build.commit_time)}
+    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
     (artifact,) = (build_dir / "rpm/RPMS").rglob("*.rpm")
-    return artifact.rename(DIST_DIR / artifact.name.replace("~", ""))
+    return artifact.rename(DIST_DIR / to_file_name("rpm", build.architecture, build.version))
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

@@ -1,4 +1,5 @@
 # Lint and tier 1 on the oldest and newest supported Python. Tier 2 needs Debian 12's servers, so only .ci/run runs it.
+# The job `installed` installs the package on other distributions, and tests a failover there.
 # After a change to this file, run `make lint-workflow`.
 name: CI
 
@@ -50,3 +51,20 @@ jobs:
       - run: make docs
       - run: make test
       - run: make test ARGS="-m slow tests/cluster/packaging/test_rolling_upgrade.py"
+
+  installed:
+    name: Package on ${{ matrix.system }}
+    runs-on: ubuntu-24.04 # the nodes are containers with their own systemd, so SELinux and AppArmor are not tested
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu24.04, rocky9]
+    defaults:
+      run:
+        shell: sudo --preserve-env=CI bash -euo pipefail {0}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make installed ARGS=${{ matrix.system }}

@@ -3,10 +3,12 @@ Name: hbtui
 Version: @VERSION@
 Release: 1
 Summary: High availability cluster manager with virtual IP failover and a TUI
-License: GPL-2.0-or-later
+License: GPL-2.0-or-later AND @LICENSES@
+URL: @URL@
+Packager: @MAINTAINER@
 AutoReqProv: no
 Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14 or python3.15)
-Requires: glibc >= @LIBC@, systemd, findutils
+Requires: glibc >= @LIBC@, libgcc, libstdc++, systemd, findutils
 Requires(pre): shadow-utils, /usr/bin/flock
 Recommends: nftables, iproute, logrotate, procps-ng
 %global __os_install_post %{nil}
@@ -21,6 +23,7 @@ within a second. hbtui uses the configuration files and resource scripts of
 Linux-HA heartbeat. Its TUI can also manage Pacemaker clusters.
 
 No service is enabled or started. Run "hbctl cluster setup" to create a cluster.
+The guides are in /usr/share/doc/hbtui/docs.
 
 %install
 cp -a @ROOT@/. %{buildroot}
@@ -41,6 +44,10 @@ cp -a @ROOT@/. %{buildroot}
 /usr/share/fish/vendor_completions.d/*
 /usr/share/zsh/site-functions/*
 /usr/share/man/man*/*
+%dir /usr/share/doc/hbtui
+/usr/share/doc/hbtui/*.md
+/usr/share/doc/hbtui/docs
+%license /usr/share/doc/hbtui/licenses
 %config(noreplace) /etc/logrotate.d/hbtui
 %dir /etc/ha.d
 %dir /etc/ha.d/resource.d

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import email
 import json
 import re
 import subprocess
@@ -11,9 +12,15 @@ from pathlib import Path
 
 import pytest
 
+from hbcore import __version__
 from hbcore.admin.install import components
 from hbcore.cli import hbctl
+from hbcore.messages import CATALOG, format_message, i18n
+from hbcore.messages.packages import PACKAGES
+from hbtui.__main__ import build_parser
+from scripts import package, package_docs
 from scripts.package import STATE_DIR, finalize_tree, to_package_version
+from tests.support.cited_guides import list_cited_guides
 from tests.support.command_lines import parse_command_line
 from tests.support.paths import ROOT
 
@@ -74,3 +81,98 @@ def test_package_does_not_inherit_the_modes_of_the_checkout(tmp_path: Path) -> N
         (tmp_path / name).chmod(mode)
     finalize_tree(tmp_path, 0)
     assert [(tmp_path / name).stat().st_mode & 0o777 for name in modes] == [0o755, 0o750, 0o644, 0o644, 0o755]
+
+
+# -- Releases ----------------------------------------------------------------------------------------------------------
+
+
+def test_only_the_tag_of_this_version_and_commit_is_accepted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(package, "SOURCE_ROOT", tmp_path)
+    commit = ["-c", "user.name=a", "-c", "user.email=a@b.invalid", "commit", "--quiet", "--allow-empty", "--message=m"]
+    for arguments in (["init", "--quiet"], commit, ["tag", f"v{__version__}"], ["tag", "v0.1"]):
+        package.run_git(*arguments)
+    package.check_tag(f"v{__version__}")
+    with pytest.raises(SystemExit):
+        package.check_tag("v0.1")
+    package.run_git(*commit)
+    with pytest.raises(SystemExit):
+        package.check_tag(f"v{__version__}")
+
+
+def test_unsupported_architecture_is_refused() -> None:
+    assert [package.resolve_architecture(name) for name in ("x86_64", "arm64")] == ["amd64", "arm64"]
+    with pytest.raises(SystemExit, match="armv7l"):
+        package.resolve_architecture("armv7l")
+
+
+def test_download_commands_name_the_files_of_this_version() -> None:
+    pages = [*ROOT.glob("README*.md"), *(ROOT / "docs").rglob("*.md")]
+    texts = [text for page in pages if "/releases/download/" in (text := page.read_text())]
+    assert {version for text in texts for version in re.findall(r"^version=(\S+)", text, re.MULTILINE)} == {__version__}
+    guide = (ROOT / "docs/guide/install.md").read_text()
+    assert package.to_file_name("deb", "$(dpkg --print-architecture)", "${version}") in guide
+    assert package.to_file_name("rpm", "arm64", "$version").replace("aarch64", "$(uname -m)") in guide
+
+
+# -- Documentation -----------------------------------------------------------------------------------------------------
+
+
+def test_package_has_the_guides_that_messages_cite(tmp_path: Path) -> None:
+    package_docs.copy_guides(tmp_path)
+    cited = list_cited_guides()
+    assert "docs/guide/quorum.md" in cited
+    assert [path for path in cited if not (tmp_path / package_docs.DOC_DIR / path).is_file()] == []
+
+
+@pytest.mark.needs("groff")
+def test_manual_pages_show_every_option_and_all_code_of_their_sources() -> None:
+    shown = {}
+    for path, source in package_docs.render_manual_pages().items():
+        argv = ["groff", "-man", "-Tutf8", "-P-cbou", "-ww", "-rLL=500n"]
+        result = subprocess.run(argv, input=source, capture_output=True, text=True, check=True)
+        assert result.stderr == "", path
+        shown[Path(path).stem] = "".join(result.stdout.split())
+    assert all(option in shown["hbtui"] for action in build_parser()._actions for option in action.option_strings)
+    for name, reference in (("hbtui", "keys"), ("haresources", "haresources"), ("hbcore.yaml", "hbcore.yaml")):
+        text = re.sub(r"```.*?```|<!--.*?-->", "", (ROOT / f"docs/reference/{reference}.md").read_text(), flags=re.S)
+        spans = ["".join(span.replace("\\|", "|").split()) for span in re.findall(r"`([^`]+)`", text)]
+        assert spans and [span for span in spans if span not in shown[name]] == []
+
+
+def test_library_needs_the_name_and_the_text_of_its_license(tmp_path: Path) -> None:
+    dist_info = tmp_path / "lib/demo-1.0.dist-info"
+    (dist_info / "licenses").mkdir(parents=True)
+    (dist_info / "RECORD").write_text("demo.py,,\n")
+    (tmp_path / "lib/demo.py").touch()
+    (dist_info / "METADATA").write_text("Name: demo\nVersion: 1.0\nLicense: Apache 2.0\n")
+    with pytest.raises(ValueError, match="license file"):
+        package_docs.list_libraries(tmp_path / "lib")
+    (dist_info / "licenses/LICENSE").write_text("terms")
+    (library,) = package_docs.list_libraries(tmp_path / "lib")
+    stanza = email.message_from_string(package_docs.render_copyright(library, tmp_path))
+    assert (stanza["Files"], stanza["License"].split()[0]) == ("lib/demo.py", "Apache-2.0")
+    package_docs.copy_licenses([library], tmp_path)
+    assert (tmp_path / package_docs.LICENSES_DIR / "demo/LICENSE").read_text() == "terms"
+    (dist_info / "METADATA").write_text("Name: demo\nVersion: 1.0\nLicense: see the file\n")
+    with pytest.raises(ValueError, match="SPDX"):
+        package_docs.list_libraries(tmp_path / "lib")
+
+
+# -- Other software ----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("locale", ["C", "zh_CN"])
+def test_messages_name_the_packages_of_every_distribution(locale: str) -> None:
+    references = [(code, name) for code, text in CATALOG.items() for name in re.findall("<package:(.*?)>", text)]
+    assert {name for _, name in references} == PACKAGES.keys()
+    with i18n.use_language({"LANG": locale}):
+        for code, name in references:
+            assert all(names in format_message(code) for names in PACKAGES[name]), code
+
+
+def test_installation_guide_has_the_package_names_of_the_messages() -> None:
+    rows = [line.split("|")[1:4] for line in (ROOT / "docs/guide/install.md").read_text().splitlines()]
+    for names in PACKAGES.values():
+        ((_, ubuntu, red_hat),) = [row for row in rows if row and f"`{names.debian}`" in row[0]]
+        assert ubuntu.strip(" `") == ("same" if names.ubuntu == names.debian else names.ubuntu)
+        assert names.red_hat in red_hat.replace("`", " ").split()

@@ -1,19 +1,25 @@
 """Test the installation on clean systems: `make installed`. Requires root.
 
     deb, rpm     install, upgrade and remove the package, as in docs/guide/install.md
+    arm64        install the arm64 package under emulation, and run its programs and compiled libraries
     old-python   install from source on Debian 11, with conda-forge's Python (needs micromamba)
     first        set up three nodes for Caddy, dnsmasq and Unbound with the README's command, and time a failover
     services     put Debian's own web servers and databases under cluster control, and inject faults
     routine      administer Apache, MariaDB and PostgreSQL in such a cluster: upgrades, restarts, reboots and mistakes
 
+These parts run only if they are named. Each installs the package on two nodes of one system, and tests a failover:
+
+    debian12, ubuntu24.04, rocky9 (needs Docker)
+
 The containers, each with its own systemd, share a private network with their clients. The results go to
-build/measurements. The Debian trees are kept in build/clean; delete it to renew them.
+build/measurements. The system trees are kept in build/clean; delete it to renew them.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import platform
 import shutil
 import subprocess
 import sys
@@ -25,8 +31,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 from hbcore import __version__
-from tests.support.cluster.clean_systems import MIRROR, SYSTEMS_DIR, bootstrap, build_package
+from scripts.package import DIST_DIR, resolve_architecture, to_file_name
+from tests.support.cited_guides import list_cited_guides
+from tests.support.cluster.clean_systems import (
+    MIRROR,
+    SYSTEMS_DIR,
+    bootstrap,
+    bootstrap_ubuntu,
+    build_image,
+    build_package,
+)
 from tests.support.cluster.containers import VIP, Container, Network, create_network
+from tests.support.cluster.emulation import run_on_arm64
 from tests.support.cluster.stock.cluster import StockCluster, run_stock_cluster
 from tests.support.cluster.stock.first_service import FIRST_SERVICES, measure_failover
 from tests.support.cluster.stock.routine import PACKAGES, TASKS, prepare_routine
@@ -101,7 +117,8 @@ LOUD_DNF = DNF.replace(" -q", "")  # -q hides what the package prints
 RPM_SETUP = """
 apt-get update -q && apt-get install -q -y --no-install-recommends python3 dnf rpm
 printf '%s\\n' 'Name: base' 'Version: 9' 'Release: 1' 'Summary: the system' 'License: none' 'BuildArch: noarch' \\
-    'Provides: python3 = 3.11, glibc = 2.36, systemd, shadow-utils, findutils, /bin/sh, /usr/bin/flock' \\
+    'Provides: python3 = 3.11, glibc = 2.36, libgcc, libstdc++' \\
+    'Provides: systemd, shadow-utils, findutils, /bin/sh, /usr/bin/flock' \\
     '%description' '%files' >base.spec
 rpmbuild -bb --quiet --define '_rpmdir /root' base.spec && rpm -i --nodeps noarch/base-*.rpm
 """
@@ -126,7 +143,7 @@ ln -sfn python3.11 /usr/bin/python3
 rpm -e python3.12
 chosen /usr/bin/python3.11
 """
-# The commands of docs/guide/install.md, with an archive in place of the clone. The first make must fail with advice,
+# The commands of docs/reference/installation.md, with an archive as the clone. The first make must fail with advice,
 # and the last one must find the interpreter by itself, as in an upgrade.
 OLD_PYTHON_INSTALL = f"""
 set -e
@@ -159,6 +176,53 @@ PACKAGE_MANAGERS = {
         "/var/lib/hbcore haclient haviewer",
     ),
 }
+ROCKY_DOCKERFILE = """FROM quay.io/rockylinux/rockylinux:9
+RUN dnf -y install systemd dbus iproute procps-ng httpd openssh-server openssh-clients && systemctl enable sshd
+RUN sed -i /^tsflags=nodocs/d /etc/dnf/dnf.conf
+"""
+APT_INSTALL = "apt-get update -q && apt-get install -q -y {}"
+# The emulator passes no nftables messages to the kernel, so a failover cannot be tested.
+ARM64_SCRIPT = r"""
+[ "$(uname -m)" = aarch64 ]
+apt-get install -q -y --no-install-recommends "$1"
+hbctl version
+hbtui --version
+hbcored --version
+cd /usr/lib/hbtui/lib/python3.11/site-packages
+modules=$(find * -name '*.cpython-311-*.so' -o -name '*.abi3.so' | sed 's/[.].*//; s,/,.,g')
+[ -n "$modules" ]
+/usr/lib/hbtui/bin/python -Pc 'import sys; print("imported", len(list(map(__import__, sys.argv[1:]))))' $modules
+"""
+
+
+class System(NamedTuple):
+    """A distribution on which to install the package.
+
+    Attributes:
+        create: Returns its tree, which has systemd, sshd and Apache.
+        kind: "deb" or "rpm".
+        install: The command that installs the package at {}, with its dependencies.
+        web_server: Apache's unit.
+    """
+
+    create: Callable[[], Path]
+    kind: str
+    install: str
+    web_server: str
+
+
+SYSTEMS = {
+    "debian12": System(partial(bootstrap, "bookworm", "bookworm", BASE_PACKAGES), "deb", APT_INSTALL, "apache2"),
+    "ubuntu24.04": System(partial(bootstrap_ubuntu, "noble", BASE_PACKAGES), "deb", APT_INSTALL, "apache2"),
+    "rocky9": System(partial(build_image, "rocky9", ROCKY_DOCKERFILE), "rpm", "dnf -y install {}", "httpd"),
+}
+
+
+def get_package(kind: str, architecture: str, *, released: bool) -> Path:
+    """Return a package of the working tree or, if `released`, the one that `make dist` has built."""
+    if released:
+        return DIST_DIR / to_file_name(kind, resolve_architecture(architecture), __version__)
+    return build_package(kind, f"--architecture={architecture}")
 
 
 def upload(system: Container, package: Path) -> str:
@@ -229,17 +293,43 @@ def check_package(kind: str) -> None:
     manager = PACKAGE_MANAGERS[kind]
     trees = [bootstrap(suite, suite, BASE_PACKAGES) for suite in manager.suites]
     package = build_package(kind)
-    upgrade = build_package(kind, UPGRADE_VERSION)
+    upgrade = build_package(kind, f"--version={UPGRADE_VERSION}")
     with open_report(f"package-{kind}") as report, create_network(SYSTEMS_DIR) as network:
         pair = [network.add(tree) for tree in trees]
         for system in pair:
             system.run(f"cd /root && {manager.prepare.strip()}", internet=True)
         check_install(pair, network, manager.install, package, report)
+        check_documentation(pair[0], report)
         add_database(pair)
         check_refused_upgrade(pair[1], manager, upgrade, report)
         check_upgrade(pair, network, manager, upgrade, report)
         assert [system.execute("systemctl restart db").returncode for system in pair] == [0, 1], "wrong permits"
         check_removal(pair, network, manager, report)
+
+
+def check_system(name: str, *, released: bool) -> None:
+    """Install the package on two nodes of one of the `SYSTEMS`, and check that they fail over."""
+    system = SYSTEMS[name]
+    tree = system.create()
+    package = get_package(system.kind, platform.machine(), released=released)
+    with open_report(f"system-{name}") as report, create_network(SYSTEMS_DIR) as network:
+        pair = [network.add(tree), network.add(tree)]
+        check_install(pair, network, system.install, package, report, system.web_server)
+        check_documentation(pair[0], report)
+
+
+def check_arm64(*, released: bool) -> None:
+    package = get_package("deb", "arm64", released=released)
+    with open_report("arm64") as report:
+        run_on_arm64(ARM64_SCRIPT, package)
+        report(f"{package.name} installs, and its programs and compiled libraries run under emulation")
+
+
+def check_documentation(system: Container, report: Reporter) -> None:
+    guides = " ".join(list_cited_guides())
+    system.run(f"cd /usr/share/doc/hbtui && ls {guides} licenses/hbtui/LICENSE licenses/cryptography/LICENSE")
+    system.run("cd /usr/share/man && ls man1/hbtui.1.gz man5/haresources.5.gz man5/hbcore.yaml.5.gz")
+    report("the guides that messages cite, the manual pages and the licenses are installed")
 
 
 def check_first_services() -> None:
@@ -256,7 +346,7 @@ def check_first_services() -> None:
 
 def check_old_python() -> None:
     """Install from source on two systems with Python 3.9, and check that they fail over."""
-    micromamba = shutil.which("micromamba") or sys.exit("old-python needs micromamba; see docs/guide/install.md")
+    micromamba = shutil.which("micromamba") or sys.exit("old-python needs micromamba (https://mamba.readthedocs.io)")
     tree = bootstrap("bullseye", "bullseye", BASE_PACKAGES)
     source = SYSTEMS_DIR / "hbtui.tar"
     tracked = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, check=True).stdout
@@ -270,7 +360,14 @@ def check_old_python() -> None:
         check_install(pair, network, OLD_PYTHON_INSTALL, source, report)
 
 
-def check_install(pair: Sequence[Container], network: Network, command: str, package: Path, report: Reporter) -> None:
+def check_install(
+    pair: Sequence[Container],
+    network: Network,
+    command: str,
+    package: Path,
+    report: Reporter,
+    web_server: str = "apache2",
+) -> None:
     """Install `package` with `command`, in which {} is its path. Then create a cluster, fail over and reboot."""
     node1, node2 = pair
     # Assume that the administrator can log in from one node to the other.
@@ -285,7 +382,7 @@ def check_install(pair: Sequence[Container], network: Network, command: str, pac
         assert state == ["disabled", "inactive"], state
         assert len(system.run("getent group haclient haviewer").split()) == 2
     installed = time.monotonic()
-    print(node1.run(f"hbctl cluster setup node1 node2 --address {VIP} --service apache2 --profile vm --yes"))
+    print(node1.run(f"hbctl cluster setup node1 node2 --address {VIP} --service {web_server} --profile vm --yes"))
     assert network.fetch_page()
     report(f"time from `hbctl cluster setup` to the first page: {time.monotonic() - installed:.0f} s")
     node1.shut_down()
@@ -297,7 +394,7 @@ def check_install(pair: Sequence[Container], network: Network, command: str, pac
         system.boot()
     wait_until(network.fetch_page, "a page after the reboot of both nodes")
     wait_until(lambda: all(is_peer_connected(system) for system in pair), "two-way contact between the nodes")
-    node1.run("hbctl group edit apache2 --failback auto --yes")
+    node1.run(f"hbctl group edit {web_server} --failback auto --yes")
     wait_until(lambda: node1.status()["groups"][0]["node"] == "node1", "the group to run on its preferred node")
     report("the page is served again after a reboot of both nodes")
 
@@ -391,9 +488,11 @@ def check_removal(pair: Sequence[Container], network: Network, manager: PackageM
 
 
 def main() -> None:
-    parts = [*PACKAGE_MANAGERS, "old-python", "first", "services", "routine"]
+    default_parts = [*PACKAGE_MANAGERS, "arm64", "old-python", "first", "services", "routine"]
+    parts = [*default_parts, *SYSTEMS]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("parts", nargs="*", default=parts, metavar="PART", help=f"{', '.join(parts)} (default: all)")
+    parser.add_argument("parts", nargs="*", default=default_parts, metavar="PART", help=", ".join(parts))
+    parser.add_argument("--released", action="store_true", help="for arm64 and the systems: use the files of make dist")
     selection = parser.add_argument_group("selection for `services` and `routine` (default: all)")
     selection.add_argument("--release", nargs="+", choices=SUITES, default=list(SUITES))
     selection.add_argument("--service", nargs="+", choices=SERVICE_NAMES, default=SERVICE_NAMES)
@@ -408,6 +507,11 @@ def main() -> None:
     for kind in PACKAGE_MANAGERS:
         if kind in options.parts:
             check_package(kind)
+    for name in SYSTEMS:
+        if name in options.parts:
+            check_system(name, released=options.released)
+    if "arm64" in options.parts:
+        check_arm64(released=options.released)
     if "old-python" in options.parts:
         check_old_python()
     if "first" in options.parts:

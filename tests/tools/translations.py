@@ -43,7 +43,7 @@ LABELS = {  # function -> positions of its user-visible arguments
     "message_lines": (0,),
     "Button": (0,),
     "CommandEquivalent": (2,),
-    "_render_section": (0,),
+    "render_section": (0,),
 }
 
 HINT = re.compile(r"[a-z]|Esc|Enter|Del|F\d( F\d)?")  # a key name, as in a (key, description) tuple

@@ -68,7 +68,7 @@ if [ -e /first-boot ]; then sh -e /first-boot; rm /first-boot; fi
 exec env -i container=hbtui PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd --log-target=$log
 """
 # Turns an overlay of this machine into a fresh server, with only sshd and Apache enabled and hbtui installed from
-# source as in docs/guide/install.md.
+# source as in docs/reference/installation.md.
 FRESH_SERVER_SCRIPT = """
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 rm -rf /etc/systemd/system /etc/rc?.d /lib/systemd/system/*.wants /lib/systemd/system-generators /etc/fstab
@@ -180,7 +180,7 @@ def create_network(directory: Path) -> Iterator[Network]:
 
 
 class Container:
-    """A Debian system with its own systemd. It is powered off when the thread that has booted it ends.
+    """A system with its own systemd. It is powered off when the thread that has booted it ends.
 
     Attributes:
         pid: That of its init process, or 0 while it is off.
