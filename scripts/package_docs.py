@@ -212,8 +212,10 @@ def _read_license_name(distribution: metadata.Distribution) -> str:
 
 def copy_licenses(libraries: Iterable[Library], root: Path) -> None:
     """Copy the license of hbtui and those of its libraries into a package's tree."""
-    files = {f"{library.name}/{name}": path for library in libraries for name, path in library.license_files.items()}
-    for name, source in {"hbtui/LICENSE": SOURCE_ROOT / "LICENSE", **files}.items():
+    files = {Path("hbtui", "LICENSE"): SOURCE_ROOT / "LICENSE"}
+    for library in libraries:
+        files |= {Path(library.name, name): path for name, path in library.license_files.items()}
+    for name, source in files.items():
         target = root / LICENSES_DIR / name
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(source, target)
