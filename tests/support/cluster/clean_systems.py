@@ -49,7 +49,7 @@ def bootstrap_ubuntu(suite: str, packages: str) -> Path:
     """Return an Ubuntu tree with these packages, separated by commas."""
     keyring = extract("trixie", "ubuntu-keyring") / "usr/share/keyrings/ubuntu-archive-keyring.gpg"  # not in Debian 12
     source = f"deb {UBUNTU_MIRROR} {suite} main universe"
-    return bootstrap(suite, suite, packages, f"--keyring={keyring}", source=source)
+    return bootstrap(suite, suite, f"apt,{packages}", f"--keyring={keyring}", source=source)
 
 
 def build_image(name: str, dockerfile: str) -> Path:
