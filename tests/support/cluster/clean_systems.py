@@ -15,6 +15,7 @@ from tests.support.paths import ROOT
 SYSTEMS_DIR = ROOT / "build/clean"
 MIRROR_HOST = "deb.debian.org"
 MIRROR = f"http://{MIRROR_HOST}/debian"
+DEBIAN_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"  # which apt on Ubuntu does not trust by itself
 UBUNTU_MIRROR = "http://archive.ubuntu.com/ubuntu"
 
 
@@ -35,7 +36,8 @@ def bootstrap(name: str, suite: str, packages: str, *options: str, source: str =
 
     `source` is a line of sources.list(5), by default that of Debian's `suite`.
     """
-    argv = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={packages}", *options, suite]
+    argv = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--keyring={DEBIAN_KEYRING}"]
+    argv += [f"--include={packages}", *options, suite]
     source = source or f"deb {MIRROR} {suite} main"
     return _create_tree(name, lambda tree: subprocess.run([*argv, tree, source], check=True))
 
