@@ -16,6 +16,7 @@ import shutil
 import stat
 import subprocess
 import sys
+import time
 import tomllib
 import zipfile
 from collections.abc import Iterator, Mapping
@@ -339,7 +340,8 @@ def build_deb(build: Build) -> Path:
     logrotate.write_text(logrotate.read_text().replace("    missingok\n", "    missingok\n    ignoreduplicates\n"))
     doc_dir = root / package_docs.DOC_DIR
     stanzas = [package_docs.render_copyright(library, root) for library in build.libraries]
-    write_file(doc_dir / "copyright", "\n".join([fill_template("copyright"), *stanzas]))
+    header = fill_template("copyright", YEAR=time.gmtime(build.commit_time).tm_year)
+    write_file(doc_dir / "copyright", "\n".join([header, *stanzas]))
     write_file(root / "usr/share/lintian/overrides/hbtui", (PACKAGING_DIR / "overrides").read_text())
     version = to_package_version(build.version)
     changelog = fill_template("changelog", VERSION=version, DATE=formatdate(build.commit_time))
