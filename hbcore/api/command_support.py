@@ -1,8 +1,8 @@
 """The backends on which each hbctl command works, and whether it is stable. An undeclared command is refused.
 
 Actions, administrative requests and TUI actions each name their command. The refusals of the servers and of hbctl, the
-help, the TUI's keys and the table in docs/guide/pacemaker.md all follow from `COMMAND_SUPPORT`. An option that only one
-backend has is refused by the handler that reads it.
+help, the TUI's keys and the table in docs/reference/pacemaker.md all follow from `COMMAND_SUPPORT`. An option that only
+one backend has is refused by the handler that reads it.
 """
 
 from __future__ import annotations

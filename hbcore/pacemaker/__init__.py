@@ -1,4 +1,4 @@
-"""The API backend for a Pacemaker cluster; docs/guide/pacemaker.md describes it for users.
+"""The API backend for a Pacemaker cluster; docs/reference/pacemaker.md describes it for users.
 
 `backend` answers API requests. `snapshot` reads the cluster state with Pacemaker's tools, and `status`, `group_status`,
 `stop_reasons`, `quorum` and `history` convert it to API types. `planner` asks Pacemaker's scheduler what a command

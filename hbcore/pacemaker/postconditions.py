@@ -1,4 +1,4 @@
-"""Decide whether an action has taken effect. docs/guide/pacemaker.md lists the postconditions for users.
+"""Decide whether an action has taken effect. docs/reference/pacemaker.md lists the postconditions for users.
 
 Pacemaker's tools succeed once a request is stored, whether or not the cluster can follow it. Every verb therefore has
 an entry in `POSTCONDITIONS` that checks the cluster's state. In addition, the groups that the action should leave

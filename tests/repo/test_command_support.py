@@ -44,7 +44,7 @@ def test_unsupported_and_undeclared_commands_are_refused(tmp_path: Path) -> None
 
 
 def test_table_in_the_pacemaker_guide_is_current() -> None:
-    assert hbctl_reference.PACEMAKER_GUIDE.read_text() == hbctl_reference.render_pacemaker_guide(), "make generate"
+    assert hbctl_reference.PACEMAKER_PAGE.read_text() == hbctl_reference.render_pacemaker_page(), "make generate"
 
 
 def test_each_command_is_either_promised_or_marked_provisional() -> None:

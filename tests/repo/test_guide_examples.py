@@ -27,7 +27,14 @@ from tests.support.config.invalid_configs import write_config
 from tests.support.paths import ROOT
 
 QUICK_START = ROOT / "docs/quick-start.md"
-PAGES = [QUICK_START, *sorted((ROOT / "docs/guide").glob("*.md")), *sorted((ROOT / "docs/recipes").glob("*.md"))]
+# These pages show fragments of a syntax, with placeholders.
+SYNTAX_PAGES = {"ha.cf.md", "haresources.md", "hbcore.yaml.md", "hbctl.md", "keys.md", "stability.md"}
+PAGES = [
+    QUICK_START,
+    *sorted(ROOT.glob("docs/guide/*.md")),
+    *sorted(ROOT.glob("docs/recipes/*.md")),
+    *(page for page in sorted(ROOT.glob("docs/reference/*.md")) if page.name not in SYNTAX_PAGES),
+]
 MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
 FOREIGN_MARKER = re.compile(r"# /etc/(?!ha\.d/)")  # a file of another program
 RECIPE_MARKER = "# on "  # a shell block, which tests/cluster/recipes runs
@@ -140,7 +147,7 @@ def ipvs_available(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(lvs, "PROC_IP_VS", tmp_path)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: f"{page.parent.name}/{page.name}")
 def test_configuration_examples_pass_hbctl_check(
     page: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -148,12 +155,12 @@ def test_configuration_examples_pass_hbctl_check(
         assert check_example(files, tmp_path / str(line), capsys) == [], f"in the section at line {line}"
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: f"{page.parent.name}/{page.name}")
 def test_configuration_examples_are_marked(page: Path) -> None:
     assert find_unmarked(page.read_text()) == [], "use a code block that starts with `# /etc/ha.d/FILE`"
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: f"{page.parent.name}/{page.name}")
 def test_hbctl_command_lines_are_accepted(page: Path) -> None:
     assert find_rejected_commands(page.read_text()) == []
 

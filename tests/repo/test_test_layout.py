@@ -1,4 +1,4 @@
-"""Layout rules of the test tree (CONTRIBUTING.md, "Tests")."""
+"""Layout rules of the test tree (docs/internals/testing.md)."""
 
 from __future__ import annotations
 

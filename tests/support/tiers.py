@@ -12,7 +12,13 @@ import pytest
 
 from scripts import setup
 
-MARKER_BY_LEVEL = {"bench": "system", "test-system": "system", "clean-systems": "slow", "test-all": "slow"}
+MARKER_BY_LEVEL = {
+    "pictures": "system",
+    "bench": "system",
+    "test-system": "system",
+    "clean-systems": "slow",
+    "test-all": "slow",
+}
 # Every Debian system has these, so packages.apt does not list them.
 BASE_PROGRAMS = {
     "apt-get",

@@ -12,7 +12,7 @@ from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/reference/hbctl.md"
-PACEMAKER_GUIDE = ROOT / "docs/guide/pacemaker.md"
+PACEMAKER_PAGE = ROOT / "docs/reference/pacemaker.md"
 MARKER = "<!-- The rest of this page is generated: python -m tests.tools.hbctl_reference -->"
 
 
@@ -23,9 +23,9 @@ def render_page() -> str:
     return "\n\n".join([written + marker, *_render_commands(), *_render_other_names()]) + "\n"
 
 
-def render_pacemaker_guide() -> str:
-    """Return the guide, which ends with the table of the commands that require hbcored."""
-    written, marker, _ = PACEMAKER_GUIDE.read_text().partition(MARKER)
+def render_pacemaker_page() -> str:
+    """Return the page, which ends with the table of the commands that require hbcored."""
+    written, marker, _ = PACEMAKER_PAGE.read_text().partition(MARKER)
     commands: dict[str, list[str]] = {}  # by alternative
     for path, support in COMMAND_SUPPORT.items():
         if support.only == HBCORED:
@@ -107,4 +107,4 @@ def _escape(text: str) -> str:
 
 if __name__ == "__main__":
     PAGE.write_text(render_page())
-    PACEMAKER_GUIDE.write_text(render_pacemaker_guide())
+    PACEMAKER_PAGE.write_text(render_pacemaker_page())

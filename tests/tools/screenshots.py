@@ -191,9 +191,14 @@ def make_pictures(directory: Path) -> None:
         tmux.select("web")
         cut_power(tmux)
         chinese.hold(1.5, "failover.zh")
+    i18n.set_language({})
+    with Tmux(["--demo", "--engine", "pacemaker"], SIZE, max_runtime_s=MAX_RUNTIME_S) as tmux:
+        pacemaker = Recorder(tmux)
+        tmux.shows(format_message("tui-health-ok"), format_message("tui-demo-served", node="node1"))
+        pacemaker.hold(3.0, "pacemaker")
     directory.mkdir(parents=True, exist_ok=True)
     write_svg(directory / "demo.svg", english.frames)
-    for name, screen in (english.screenshots | chinese.screenshots).items():
+    for name, screen in (english.screenshots | chinese.screenshots | pacemaker.screenshots).items():
         write_svg(directory / f"{name}.svg", [(0.0, screen)])
 
 

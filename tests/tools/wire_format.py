@@ -35,7 +35,7 @@ SAMPLE = "sample "
 # A node that rejects a heartbeat takes its sender for lost, so not even a value of an enumeration may be added there.
 DATAGRAM = "datagram "
 EXTENSIBLE, CLOSED = "record", "closed record"  # the decoder of a closed one rejects unknown fields
-ADVICE = "keep the format compatible, or raise VERSION in hbcore/model/heartbeat.py; see CONTRIBUTING.md"
+ADVICE = "keep the format compatible, or raise VERSION in hbcore/model/heartbeat.py; see docs/internals/conventions.md"
 
 
 def parse(text: str) -> Facts:

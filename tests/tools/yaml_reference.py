@@ -273,7 +273,7 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
         "follow the start at once and after 1 s",
         "start_timeout": "The timeout of the `start` operation. For a service in an exclusive group, the default is "
         f"{format_time(LONG_START_POLICY.start_ns)}, and it lasts until the first passed `check`; see "
-        "[long starts](../guide/resources.md#long-starts)",
+        "[long starts](resources.md#long-starts)",
         "stop_timeout": "The timeout of the `stop` operation",
         "monitor_timeout": "The timeout of the `status` operation",
         "settle": "How long `status` may still say stopped after a successful `start`. After that, the start has "
@@ -370,8 +370,7 @@ def _render_fence_table(device: FenceDevice) -> str:
         "cuts_power": (
             "`true`",
             "none",
-            "Declares that the agent powers the node off. Required for an "
-            "[unknown agent](../guide/fencing.md#other-agents)",
+            "Declares that the agent powers the node off. Required for an [unknown agent](fencing.md#other-agents)",
         ),
     }
     return _render_table(KEY_COLUMNS, fence_devices.DEVICE_KEYS, rows)

@@ -2,7 +2,7 @@
 
 This is the only definition of health. `hbctl status`, `hbctl health`, the TUI, the metrics and the alerts use it, with
 both backends. The result is "ok" only if the status is fresh, every group that should be running runs exactly once, a
-failover could succeed now, and no node reports an alarm. docs/guide/monitoring.md lists the checks and their maximum
+failover could succeed now, and no node reports an alarm. docs/reference/health.md lists the checks and their maximum
 ages.
 
 The functions are pure, so they also work on recorded and simulated statuses.

@@ -14,7 +14,7 @@ from hbcore.host.firewall import guard_ruleset
 from hbcore.host.netlink import codec, nftables
 from hbcore.host.netlink.nftables import NftMessage, NftReply
 
-LARGE_ELEMENT_COUNT = 20_000  # the kernel stores a network as two; measured in docs/guide/operation.md
+LARGE_ELEMENT_COUNT = 20_000  # the kernel stores a network as two; measured in docs/reference/network.md
 TIMEOUT_S = 3.0
 
 # From linux/netlink.h and linux/netfilter/nf_tables.h

@@ -121,7 +121,7 @@ MESSAGES: dict[str, str] = {
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
     "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-large-set": "keep the list in an ipset (`iptables -m set`) instead, or set `guard: off` in hbcore.yaml, "
-    "which opens protection gap H6 (docs/guide/operation.md)",
+    "which opens protection gap H6 (docs/reference/network.md)",
     "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
     "--load",
     "fix-port-blocked": "on {other}, add the rules printed by: hbctl system firewall",

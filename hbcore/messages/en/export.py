@@ -17,8 +17,8 @@ COMMAND_OUTPUT = {
     "number of addresses, at most {limit}. All addresses must differ, and a link cannot mix IPv4 and IPv6.",
     "export-refused": "Nothing was written. Correct these errors, in a copy of the configuration if you prefer, and "
     "export it again.",
-    "export-next": "Review the files, and install them as described in docs/guide/pacemaker.md. Never run Pacemaker "
-    "and hbcored at the same time: both would start the resources.",
+    "export-next": "Review the files, and install them as described in docs/reference/pacemaker.md. Never run "
+    "Pacemaker and hbcored at the same time: both would start the resources.",
 }
 
 REFUSALS = {

@@ -69,7 +69,7 @@ REFUSALS = {
     "migration-rollback-begun": "A rollback has begun on {node}. Complete it with `hbctl cluster migrate pacemaker "
     "--rollback`.",
     "migration-too-late": "The migration has finished on {node}, and can no longer be rolled back. "
-    "docs/guide/pacemaker.md describes how to return to hbcored.",
+    "docs/reference/pacemaker.md describes how to return to hbcored.",
     "migration-inconsistent": "Only part of the cluster is in this migration ({nodes}). Undo it there with `hbctl "
     "cluster migrate pacemaker --rollback`.",
     "migration-out-of-order": "The step {step} cannot run on {node}, which is at {current}.",

@@ -1,7 +1,7 @@
 """Typical configurations behave under hbcored as under real keepalived or heartbeat.
 
 Each runs under its predecessor first, and hbcored must then have the same owners and script calls after every step.
-An exception must name its row in the table of differences in docs/guide/migration.md.
+An exception must name its row in the table of differences in docs/reference/migration.md.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Observation(Struct, frozen=True):
 
 
 def require_listed(difference: str) -> None:
-    table = (ROOT / "docs/guide/migration.md").read_text().split("## Differences at run time")[1].split("\n## ")[0]
+    table = (ROOT / "docs/reference/migration.md").read_text().split("## Differences at run time")[1].split("\n## ")[0]
     assert f"\n| {difference} |" in table
 
 

@@ -1,4 +1,4 @@
-"""The examples of docs/guide/gateway.md work, and a node that loses an address keeps its own routes."""
+"""The examples of docs/reference/network.md work, and a node that loses an address keeps its own routes."""
 
 from __future__ import annotations
 

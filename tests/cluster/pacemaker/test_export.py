@@ -1,4 +1,4 @@
-"""Follow "Installing the files" in docs/guide/pacemaker.md on two servers, with the guide's own commands."""
+"""Follow "Installing the files" in docs/reference/pacemaker.md on two servers, with the guide's own commands."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ YAML = f"""groups:
 
 def read_guide() -> tuple[list[str], list[str]]:
     """Return the section's blocks of commands, and the commands in its text."""
-    guide = (ROOT / "docs/guide/pacemaker.md").read_text()
+    guide = (ROOT / "docs/reference/pacemaker.md").read_text()
     section = re.split(r"\n##+ ", guide.partition("### Installing the files\n")[2])[0]
     return re.findall(r"```sh\n(.*?)```", section, re.S), re.findall(r"`([^`\n]+)`", section)
 

@@ -40,7 +40,7 @@ systemctl daemon-reload
 """
 FILESYSTEM = "ocf:heartbeat:Filesystem::device=tmpfs::directory=/srv/db::fstype=tmpfs"
 MOUNT = "mount -t tmpfs tmpfs /srv/db"
-EMERGENCY_PERMIT = "install -D /dev/null /run/hbcore/permits/db.service"  # docs/guide/services.md
+EMERGENCY_PERMIT = "install -D /dev/null /run/hbcore/permits/db.service"  # docs/reference/systemd.md
 DROP_IN_DIR = "/etc/systemd/system/db.service.d"
 TIMEOUT_S = 90
 

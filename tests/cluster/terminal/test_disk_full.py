@@ -1,7 +1,7 @@
 """A real MariaDB runs out of disk space, and the administrator recovers it while the TUI runs in tmux.
 
 The alarm on the screen must name the file system. The administrator disables the database, clears the failure, frees
-space and enables the database again, as described in docs/guide/setups.md.
+space and enables the database again, as described in docs/guide/troubleshooting.md.
 """
 
 from __future__ import annotations

@@ -260,7 +260,7 @@ def _inject_lasting_fault(victim: SimMachine, rng: RandomStream) -> Sequence[Gro
     config = world.config
     weights = {_dead_server: 3.0, _departed_server: 1.0, _dead_hbcored: 1.0, _broken_service: 2.0}
     weights |= {_unplugged_server: 1.0, _lost_carrier: 0.7, _dropped_input: 1.0, _dropped_output: 2.0}
-    # A node that is in contact is not fenced for a group with manual failover (docs/guide/resources.md).
+    # A node that is in contact is not fenced for a group with manual failover (docs/reference/resources.md).
     is_fenceable = (config.fencing or config.watchdog) and not any(group.has_manual_failover for group in config.groups)
     if is_fenceable and any(group.exclusive for group in config.groups):
         weights |= {_missing_agent: 4.0, _unstoppable_database: 8.0}

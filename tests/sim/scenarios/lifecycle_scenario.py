@@ -410,8 +410,8 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
 def _restore_memory(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Take a snapshot of a virtual machine with its memory now, and revert to it later.
 
-    Two cases are left out, because no protocol can handle them safely (docs/guide/quorum.md): reviving a database that
-    has been stopped since, and erasing the machine's vote for a new owner that it cannot hear.
+    Two cases are left out, because no protocol can handle them safely (docs/reference/quorum.md): reviving a database
+    that has been stopped since, and erasing the machine's vote for a new owner that it cannot hear.
     """
     machine = rng.choice(scenario.world.machines)
     snapshot = machine.take_snapshot()

@@ -167,7 +167,7 @@ def end_damping(machine: SimMachine) -> None:
 
 
 def stop_abandoned_services(world: SimWorld) -> None:
-    """Stop the services that a non-exclusive group has left behind (docs/guide/resources.md).
+    """Stop the services that a non-exclusive group has left behind (docs/reference/resources.md).
 
     Either their agent was missing, or its status said "stopped" after a failed stop.
     """

@@ -1,4 +1,4 @@
-"""Lab clusters from the examples in docs/guide/gateway.md."""
+"""Lab clusters from the examples in docs/reference/network.md."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ NODES = ("node1", "node2")
 REMOTE = "198.51.100.1"  # reached by the default route
 UNICAST = "ucast eth0 192.168.100.1\nucast eth0 192.168.100.2"
 NAT_GROUP, NON_EXCLUSIVE, SOURCE_GROUP = re.findall(
-    r"^```\w*\n(.*?)^```", (ROOT / "docs/guide/gateway.md").read_text(), re.M | re.S
+    r"^```\w*\n(# /etc/ha\.d/.*?)^```", (ROOT / "docs/reference/network.md").read_text(), re.M | re.S
 )
 
 

@@ -122,14 +122,14 @@ def test_preference_order_is_preferred_node_then_prefer_list_then_ha_cf(
 
 
 def documented_examples() -> Iterator[dict[str, str]]:
-    """Yield the example files, by name, of each section of docs/guide/quorum.md that has any."""
-    for section in (ROOT / "docs/guide/quorum.md").read_text().split("\n## ")[1:]:
+    """Yield the example files, by name, of each section of docs/reference/quorum.md that has any."""
+    for section in (ROOT / "docs/reference/quorum.md").read_text().split("\n## ")[1:]:
         if files := {f[2]: f[1] for f in re.finditer(r"```\w+\n(# /etc/ha\.d/([\w.]+).*?)```", section, re.DOTALL)}:
             yield files
 
 
 @pytest.mark.usefixtures("many")
-def test_quorum_guide_examples_are_valid(tmp_path: Path) -> None:
+def test_documented_examples_are_valid(tmp_path: Path) -> None:
     three, witness = documented_examples()
     assert sorted(three) == sorted(witness) == sorted(BASE)
     for name, contents in (("three", three), ("witness", witness)):

@@ -76,7 +76,7 @@ CLUSTERS = {  # haresources, hbcore.yaml and the number of nodes
         2,
     ),
 }
-# hbcored avoids moves of a prefers_apart group that Pacemaker's scores cause (docs/guide/pacemaker.md).
+# hbcored avoids moves of a prefers_apart group that Pacemaker's scores cause (docs/reference/pacemaker.md).
 DISPLACED_CLUSTERS = {
     "all-apart": (THREE_GROUPS, fenced(3, f"{A}: {{prefers_apart: [{B}, {C}]}}, {B}: {{prefers_apart: {C}}}"), 3),
     "apart-same-node": (SAME_NODE, fenced(3, f"{A}: {{prefers_apart: {B}}}"), 3),

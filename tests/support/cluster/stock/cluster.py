@@ -35,7 +35,7 @@ from tests.support.wait import until
 
 T = TypeVar("T")
 TIMEOUT_S = 120.0
-DETECTION_S = 30.0  # the default `monitor_interval` plus `monitor_timeout` (docs/guide/monitoring.md)
+DETECTION_S = 30.0  # the default `monitor_interval` plus `monitor_timeout` (docs/reference/health.md)
 # An overlay of this machine has no boot services, and scripts/setup has disabled its servers.
 ENABLE_SCRIPT = """set -e
 mkdir -p /root/.ssh /var/log/journal

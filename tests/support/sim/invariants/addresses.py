@@ -1,7 +1,7 @@
 """Check invariant A: an address answers on at most one node, whichever groups and versions have put it there.
 
 A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one. For a non-exclusive
-group, forced quorum on one of the two nodes counts as such a gap (docs/guide/quorum.md).
+group, forced quorum on one of the two nodes counts as such a gap (docs/reference/quorum.md).
 """
 
 from __future__ import annotations

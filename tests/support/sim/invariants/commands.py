@@ -57,7 +57,7 @@ def _find_identity(machine: SimMachine, group: str) -> str:
 
 
 def _has_only_copy(machine: SimMachine, group: str) -> bool:
-    """True if DRBD has last reported the other replica as excluded, which overrules standby (docs/guide/drbd.md)."""
+    """True if DRBD last reported the other replica as excluded, which overrules standby (docs/reference/drbd.md)."""
     replicas = machine.engine.state.groups[group].replicas if machine.engine else ()
     return any(replica.state.is_peer_excluded for replica in replicas)
 

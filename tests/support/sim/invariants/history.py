@@ -175,7 +175,7 @@ class WorldHistory:
             node.hanging.add(run.op)
 
     def list_abandoned(self, machine: SimMachine) -> set[tuple[str, str]]:
-        """Return the services that a group may have left running for lack of an agent (docs/guide/resources.md)."""
+        """Return the services that a group may have left running for lack of an agent (docs/reference/resources.md)."""
         recorded = {entry.name for record in machine.kernel.records.values() for entry in record.resources}
         return {service for service in self.nodes[machine].stops_without_agent if service[1] not in recorded}
 

@@ -1,7 +1,7 @@
 """Check invariant C: a command that meets an obstacle has its documented outcome.
 
 A move whose start has failed on the target is not attempted again (docs/reference/hbctl.md). A maintenance does not
-end while a server is up without hbcored, because the service may be running there (docs/guide/maintenance.md).
+end while a server is up without hbcored, because the service may be running there (docs/reference/maintenance.md).
 """
 
 from __future__ import annotations
