@@ -12,6 +12,18 @@ from pathlib import Path
 from tests.support.paths import ROOT
 
 RAW_RESULTS = ROOT / "build/measurements"  # not tracked; the summaries are in docs/
+# These do not count as the product or its tests. The guides, recipes and reference do, because slow tests execute them.
+RECORDS_AND_PROSE = (
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "README.md",  # `make bench` writes its figures into both
+    "README.zh.md",
+    "docs/decisions",
+    "docs/index.md",
+    "docs/internals",
+    "docs/pictures",
+    "docs/zh",
+)
 
 
 def digest_sources(patterns: Iterable[str]) -> str:
@@ -42,7 +54,28 @@ def describe_machine() -> str:
     )
 
 
-def current_commit() -> str:
-    """Return the abbreviated hash of HEAD, or "" outside a Git repository."""
-    argv = ["git", "rev-parse", "--short", "HEAD"]
-    return subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
+def current_commit(root: Path = ROOT) -> str:
+    """Return the abbreviated hash of the last commit that changed the product or its tests, or "" outside Git.
+
+    A commit of recorded results does not change it, so all records of one version name the same commit. The hash is
+    followed by "-dirty" if the product or its tests have uncommitted changes.
+    """
+    commit = _run_git(root, "log", "-1", "--format=%h").strip()
+    if _run_git(root, "status", "--porcelain"):
+        return f"{commit}-dirty"
+    return commit
+
+
+def digest_tree(root: Path) -> str:
+    """Return a digest (16 hex digits) of the product and its tests in a Git checkout, with uncommitted changes."""
+    hasher = hashlib.sha256()
+    for name in sorted(_run_git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")):
+        if (path := root / name).is_file():
+            hasher.update(os.fsencode(name) + b"\0" + hashlib.sha256(path.read_bytes()).digest())
+    return hasher.hexdigest()[:16]
+
+
+def _run_git(root: Path, *arguments: str) -> str:
+    """Run a Git command on all paths but RECORDS_AND_PROSE, and return its output; "" if it fails."""
+    argv = ["git", "--no-optional-locks", *arguments, "--", ".", *(f":!{path}" for path in RECORDS_AND_PROSE)]
+    return os.fsdecode(subprocess.run(argv, cwd=root, capture_output=True, check=False).stdout)
