@@ -34,6 +34,9 @@ from hbtui.widgets.line_view import PlainScrollBar
 
 MAX_INPUT_LENGTH = 1000
 MAX_LABEL_WIDTH = 28  # a longer label wraps
+# Textual orders the focus by position, which a new row lacks until the next layout, so a fast Tab would skip that row.
+# With equal sort keys, the rows keep the order of their creation.
+ROW_FOCUS_ORDER = (0, 0)
 MAX_SUGGESTIONS_SHOWN = 8
 MIN_HELP_LINES = 2  # enough for most fields, so that the form rarely changes its height
 MAX_HELP_LINES = 5  # an agent's description of a parameter can fill a page
@@ -246,6 +249,7 @@ class AdvancedToggle(Toggle):
     """The heading that expands and collapses the advanced fields."""
 
     BINDINGS = [Binding("enter", "switch", show=False)]
+    _focus_sort_key = ROW_FOCUS_ORDER
 
     def show_count(self, count: int) -> None:
         self.display = count > 0
@@ -262,6 +266,8 @@ class AdvancedToggle(Toggle):
 
 class FormRow(VerticalGroup):
     """The label, input and error message of one field."""
+
+    _focus_sort_key = ROW_FOCUS_ORDER
 
     def __init__(self, form: Form, field: FormField, value: str, label_width: int) -> None:
         super().__init__()
@@ -613,10 +619,10 @@ class Form(VerticalScroll, can_focus=False, inherit_bindings=False):
             self._advanced_toggle.refresh()
             self.mount_all(self._build_rows(advanced=True))
 
-    def on_toggle_changed(self, event: Toggle.Changed) -> None:
+    async def on_toggle_changed(self, event: Toggle.Changed) -> None:
         event.stop()
         if self._advanced_toggle.is_on:
-            self._expand_advanced()
+            await self.mount_all(self._build_rows(advanced=True))  # the next key waits for this handler
         self._update_rows()
 
     # -- Focus ---------------------------------------------------------------------------------------------------------

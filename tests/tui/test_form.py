@@ -17,6 +17,7 @@ from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields
 from screens.dialogs.form import FormDialog
 from screens.dialogs.search import SearchDialog, SearchEntry, rank_entries
 from tests.support.tui.pilot import NARROW, running_tui
+from tests.support.wait import async_until
 
 FIELDS = (
     FormField("name", "Name", required=True),
@@ -67,6 +68,20 @@ async def test_form_checks_each_field_and_keeps_its_values_after_review() -> Non
         assert tui.app.screen is dialog, "one Esc does not discard input"
         await tui.press("escape")
         assert tui.app.screen is not dialog
+
+
+@pytest.mark.system
+async def test_keys_typed_while_the_advanced_fields_appear_reach_them() -> None:
+    async with running_tui(NARROW) as tui:
+        dialog = FormDialog("Title", FIELDS, build_request)
+        await tui.app.push_screen(dialog)
+        await tui.press("w", "tab", "tab", "tab", "tab")
+        with tui.app.batch_update():  # no layout, as on a busy machine
+            tui.type("enter", "tab", "80", "tab", "443")
+            await async_until(lambda: tui.app.is_input_pending)
+            await async_until(lambda: not tui.app.is_input_pending)
+        entered = {key: value for key, value in dialog.form.values.items() if value}
+        assert entered == {"name": "w", "mode": "plain", "port0": "80", "port1": "443"}
 
 
 def test_parameter_fields_put_required_first_and_mask_passwords() -> None:

@@ -265,8 +265,6 @@ class Tmux:
         before = get_part(self._wait_for_field())
         self.press(key)
         self.until(lambda screen: get_part(_read_field(screen)) not in ("", before))
-        if key == "Enter":  # the next key would skip the advanced fields while they are being mounted
-            self.until(lambda _: not _is_runnable(self.pid))
 
     def type_name(self, name: str) -> None:
         """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""
