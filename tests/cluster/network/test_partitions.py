@@ -22,6 +22,7 @@ from tests.support.cluster.queries import (
     event_codes,
     group_status,
     last_event_id,
+    net_outage_ms,
     peer_contact,
     placement_reasons,
     reset_cluster,
@@ -179,4 +180,4 @@ def test_takeover_succeeds_while_the_connectivity_check_is_suspended(c: Cluster)
     with assert_no_split_brain(c):
         powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        assert c.report(powered_off_at)["echo"]["ms"] < 3000
+        assert net_outage_ms(c, c.report(powered_off_at)["echo"]) < 3000
