@@ -133,7 +133,9 @@ def test_run_stops_between_files_and_continues_in_a_clone(project: Project, args
     assert f"- commit {commit}: 7 passed\n- result: 7 passed" in clone.summary.read_text()
     assert not clone.progress.exists()
     entries = [json.loads(line) for line in (clone.root / resume.JOURNAL).read_text().splitlines()]
-    assert [(entry["commit"], entry["outcome"], "seconds" in entry) for entry in entries] == [(commit, "passed", True)] * 3
+    assert [(entry["commit"], entry["outcome"], "seconds" in entry) for entry in entries] == [
+        (commit, "passed", True)
+    ] * 3
 
 
 def test_changed_code_resumes_only_on_request(project: Project) -> None:

@@ -17,7 +17,6 @@ import re
 import time
 from collections import Counter, defaultdict
 from collections.abc import Generator, Iterable
-from pathlib import Path
 from typing import Any, Self
 
 import pytest
