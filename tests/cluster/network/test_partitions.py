@@ -29,10 +29,12 @@ from tests.support.cluster.queries import (
     until,
     wait_event,
     wait_two_way,
+    write_file,
 )
 
 CUT_S = 15.0
 PING_OFF_S = 60.0
+VM_DEADTIME_MS = 3000
 NODE1_IP, CLIENT, PING_NODE = "192.168.100.1", "192.168.100.200", "192.168.100.254"
 FOREIGN_MAC = "02:68:62:00:00:42"
 
@@ -163,13 +165,24 @@ def test_isolated_peer_does_not_take_over(c: Cluster) -> None:
         assert_nothing_lost(c.report(cut_at))
 
 
+@pytest.fixture
+def vm_cluster() -> Iterator[Cluster]:
+    """A cluster whose lease outlasts a stall, even if only the daemon's probes renew it."""
+    with Cluster() as c:
+        for node in HOST:
+            write_file(c.directory(node, "config") / "hbcore.yaml", "schema: 1\nprofile: vm\n")
+        c.start()
+        reset_cluster(c)
+        yield c
+
+
 @pytest.mark.slow
-@pytest.mark.exclusive  # only the daemon's probes renew the lease, and it has no real-time priority
-def test_takeover_succeeds_while_the_connectivity_check_is_suspended(c: Cluster) -> None:
+def test_takeover_succeeds_while_the_connectivity_check_is_suspended(vm_cluster: Cluster) -> None:
     """The ping node failed for both nodes while they were in contact, so the fault is not local.
 
     The check then blocks no takeover, provided that a host from the kernel's neighbor table still answers.
     """
+    c = vm_cluster
     # The others rank above the client but fall silent. They must not crowd it out of the few neighbors that are probed.
     assert c.run("node2", "ip", "neigh", "flush", "dev", "eth0").code == 0
     for ip in (PING_NODE, NODE1_IP, VIP, CLIENT):
@@ -180,4 +193,4 @@ def test_takeover_succeeds_while_the_connectivity_check_is_suspended(c: Cluster)
     with assert_no_split_brain(c):
         powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        assert net_outage_ms(c, c.report(powered_off_at)["echo"]) < 3000
+        assert net_outage_ms(c, c.report(powered_off_at)["echo"]) < VM_DEADTIME_MS + 2500

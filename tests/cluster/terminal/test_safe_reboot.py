@@ -12,7 +12,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import net_outage_ms
+from tests.support.cluster.queries import net_outage_ms, write_file
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
@@ -22,6 +22,8 @@ HARMLESS = "safely rebooted"
 
 def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
+        for node in ("node1", "node2"):  # in the standard profile, a stall ends the lease of a node that is alone
+            write_file(c.directory(node, "config") / "hbcore.yaml", "schema: 1\nprofile: vm\n")
         c.start()
         c.wait_served(by="node1", timeout=40)
         tmux.shows("HEALTHY", "httpd")
