@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.paths import ROOT
+from tests.tools import resume
 
 SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
 DESIGN_DOCUMENTS = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
@@ -106,6 +107,7 @@ def test_cited_paths_exist() -> None:
     paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", project_files())
     decisions = {f"docs/decisions/{path.name[:4]}" for path in ROOT.glob("docs/decisions/*.md")}  # cited by number
     known = decisions | {"hbtui/hbtui.conf"}  # in the user's configuration directory
+    known.add(resume.PROGRESS)  # exists only during a run of all tests
     assert [(path, cited) for path, cited in paths if cited not in known and not (ROOT / cited).exists()] == []
 
 

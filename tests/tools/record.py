@@ -1,4 +1,4 @@
-"""Run a tool that has no page of its own, and record its result in docs/internals/verification/TOOL.md.
+"""Run a tool that has no page of its own, and record its result among the verification runs.
 
 The page lists the runs at one commit, so a long tool can be recorded in parts. A run at another commit replaces them.
 """
