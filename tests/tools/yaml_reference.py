@@ -338,7 +338,7 @@ def _render_check_table() -> str:
         "tcp": (
             "`[HOST:]PORT`",
             NO_DEFAULT,
-            "Passes if the connection is accepted. As in a URL, the [host is optional](../guide/checks.md)",
+            "Passes if the connection is accepted. As in a URL, the [host is optional](checks.md)",
         ),
         "run": ("command", NO_DEFAULT, "Passes if the command exits with status 0. Quotes work, but there is no shell"),
         "systemd": ("unit", NO_DEFAULT, "Passes if the unit is active"),
