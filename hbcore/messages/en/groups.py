@@ -91,12 +91,12 @@ MESSAGES: dict[str, str] = {
     "example-resource-edit": "hbctl resource edit apache2 --monitor-interval 30s --stop-timeout 2m\n"
     "hbctl resource edit pgsql 'start_opt=-p 5433' monitor_password=-\n"
     "hbctl resource edit pgsql --on-fail move",
-    "help-resource-remove": "Remove a resource from its group. With hbcored, it keeps running until the group next "
-    "stops or moves.",
+    "help-resource-remove": "Remove a resource from its group. It is stopped, and the services that follow it are "
+    "restarted.",
     "example-resource-remove": "hbctl resource remove nginx\nhbctl resource remove Filesystem --group db",
     "help-resource-disable": "Keep a resource stopped while its group runs. The resources that follow it stay stopped "
-    "too. A running group is restarted without them. To work on a service without any restart, use `hbctl "
-    "maintenance` instead.",
+    "too, while those before it keep running. To work on a service without stopping it, use `hbctl maintenance` "
+    "instead.",
     "example-resource-disable": "hbctl resource disable backup-agent",
     "help-resource-enable": "Start a disabled resource again. The rest of its group keeps running.",
     "example-resource-enable": "hbctl resource enable backup-agent",
