@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from hbcore.api.client.public import AFTER, GROUP_OPTIONS, GroupOption, is_secret_name, split_parameters
 from hbcore.api.requests.resource import META_PREFIX
@@ -85,28 +86,36 @@ def build_policy_fields(
     return [*fields, *(_build_clone_fields(draft) if has_option("clone") else ())]
 
 
+def _is_option_visible(option: GroupOption, draft: GroupDraft, values: Mapping[str, str]) -> bool:
+    """True if the group has what the option needs. `values` are those of the form's fields."""
+    if option.needs == "checks":
+        return any(values.get(f"{prefix}kind") for prefix in draft.check_prefixes)
+    if values[option.name]:  # one that is set must stay visible, so that it can be removed
+        return True
+    kinds = {resource.kind for resource in draft.resources}
+    if option.needs == "drbd":
+        return "drbd" in kinds
+    if option.needs == "filesystem":
+        return "disk" in kinds
+    if option.needs == "storage":
+        return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
+    if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
+        is_exclusive = "disk" in kinds or "drbd" in kinds or values.get("exclusive") == "true"
+        return "address" in kinds and not is_exclusive
+    return True
+
+
 def _build_option_fields(option: GroupOption, draft: GroupDraft) -> list[FormField]:
     """Return the choice for an option, followed by its delay if it can have one. The default is the first choice."""
-
-    def applies(values: Mapping[str, str]) -> bool:
-        if option.needs == "checks":
-            return any(values.get(f"{prefix}kind") for prefix in draft.check_prefixes)
-        if not option.needs or values[option.name]:  # one that is set must stay visible, so that it can be removed
-            return True
-        kinds = {resource.kind for resource in draft.resources}
-        if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
-            return "address" in kinds and kinds.isdisjoint(("disk", "drbd")) and values.get("exclusive") != "true"
-        if option.needs == "storage":
-            return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
-        return ("disk" if option.needs == "filesystem" else "drbd") in kinds
-
     label = format_message(option.label_code)
     text = format_message(option.help_code)
     words = (*option.choices, AFTER) if option.has_delay else option.choices
     effects = {word: f"{word}: {format_message(option.get_effect_code(word))}" for word in words}
-    choices = [("", effects.pop(option.default, _("default"))), *effects.items()]
+    default_effect = effects.pop(option.default, _("default"))
+    choices = [("", default_effect), *effects.items()]
+    is_visible = partial(_is_option_visible, option, draft)
     choice = FormField(option.name, label, kind="choice", choices=choices, help=text[0].upper() + text[1:],
-                       advanced=option.is_advanced, visible_if=applies, translate=False)  # fmt: skip
+                       advanced=option.is_advanced, visible_if=is_visible, translate=False)  # fmt: skip
     if not option.has_delay:
         return [choice]
     delay = FormField(option.name + DELAY_SUFFIX, format_message("group-option-delay", option=label), example="5m",

@@ -186,13 +186,17 @@ TEMPLATES = (
 
 
 def find_demo_blockers(options: Mapping[str, str]) -> dict[str, str]:
-    """Return the `demo_blocker` of a template whose health check is in these group options, by the key of its field."""
-    return {
-        key: template.demo_blocker
-        for template in TEMPLATES
-        for key in ("check0.http", "check0.run")
-        if template.demo_blocker and key in template.options and options.get(key) == template.options[key]
-    }
+    """Return why a group's health check cannot pass in the demo, as a message code by the key of its field.
+
+    That is known only for a check that is unchanged from a template with a `demo_blocker`.
+    """
+    blockers = {}
+    for template in TEMPLATES:
+        for key in ("check0.http", "check0.run"):
+            has_same_check = key in template.options and options.get(key) == template.options[key]
+            if has_same_check and template.demo_blocker:
+                blockers[key] = template.demo_blocker
+    return blockers
 
 
 def find_database_dir(spec: str) -> str:
