@@ -65,7 +65,14 @@ class Forecast(Struct, frozen=True):
 
 
 class _Fate(Struct, frozen=True, order=True):
-    """What happens to a group, in the columns of its line. `rank` is 0 for the worst."""
+    """What happens to a group, in the columns of its line.
+
+    Attributes:
+        rank: The order of the lines: 0 stays down, 1 moves to an unproven node, 2 moves, 3 stays where it is.
+        outcome: The destination, or a word such as "stops".
+        detail: The expected downtime, or else the reason.
+        proof: When the group last ran on the destination.
+    """
 
     rank: int
     outcome: TextRun
