@@ -272,15 +272,21 @@ def format_groups(status: ClusterStatus, groups: Sequence[GroupStatus], colorize
     ]
     titles = _("GROUP"), _("STATE"), _("NODE"), _("VIP"), _("CHECK"), _("UPTIME")
     notes = [list(dict.fromkeys(_list_group_notes(status, group))) for group in groups]
-    names_by_note: dict[str, list[str]] = {}
-    for group, own in zip(groups, notes, strict=True):
-        for note in own:
-            names_by_note.setdefault(note, []).append(group.display_name)
-    shared = {note: names for note, names in names_by_note.items() if len(names) > 1}
-    table = _format_noted_table(titles, rows, ([note for note in own if note not in shared] for own in notes), colorize)
+    shared = _find_shared_notes(groups, notes)
+    own_notes = ([note for note in group_notes if note not in shared] for group_notes in notes)
+    table = _format_noted_table(titles, rows, own_notes, colorize)
     for note, names in shared.items():
         table.append(f"  {format_message('show-shared-note', groups=', '.join(names), note=note)}")
     return table
+
+
+def _find_shared_notes(groups: Sequence[GroupStatus], notes: Sequence[Sequence[str]]) -> dict[str, list[str]]:
+    """Return each note that several groups have, with their names. `notes` has an item for each group."""
+    names_by_note: dict[str, list[str]] = {}
+    for group, group_notes in zip(groups, notes, strict=True):
+        for note in group_notes:
+            names_by_note.setdefault(note, []).append(group.display_name)
+    return {note: names for note, names in names_by_note.items() if len(names) > 1}
 
 
 def _label_nodes(group: GroupStatus) -> list[str]:

@@ -349,7 +349,7 @@ MESSAGES: dict[str, str] = {
     "show-preferred-separator": ", then ",
     "show-addresses": Plural("{count} address", "{count} addresses"),
     "show-first-to-last": "{first} to {last}",
-    "show-shared-note": "{groups}: {note}",
+    "show-shared-note": "{note} (for {groups})",
     "show-why": "reason: {text}",
     "group-exclusive": "exclusive",
     "group-non-exclusive": "non-exclusive",

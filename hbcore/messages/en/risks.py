@@ -63,7 +63,7 @@ MESSAGES: dict[str, str] = {
     "risk-summary": Plural(
         "{count} risk: {risks}. Details: `hbctl risk list`", "{count} risks: {risks}. Details: `hbctl risk list`"
     ),
-    "risk-summary-item": "{titles} (for {stake})",
+    "risk-summary-item": "to {stake} ({titles})",
     "risk-summary-accepted": Plural(
         "{count} accepted risk. Details: `hbctl risk list`", "{count} accepted risks. Details: `hbctl risk list`"
     ),
