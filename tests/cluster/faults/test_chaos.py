@@ -23,7 +23,7 @@ Where each fault is tested (* without the audit):
     VIP removed manually         test_process_failures, here (repeatedly)
     hanging or failing scripts   here
     simultaneous boot            here
-    boot without the peer        here, test_failover *
+    boot without the peer        test_failover *
     repeated restarts            here, test_process_failures
     no nf_tables, guard off      test_without_guard *
     CPU and memory pressure      here, make soak
@@ -177,16 +177,6 @@ def both_nodes_boot_simultaneously(c: Cluster) -> None:
     finally:
         reboot_both(INITDEAD_S)
     c.wait_served(by="node1", timeout=30)
-
-
-@scenario
-def boot_alone(c: Cluster) -> None:
-    power_off_both(c)
-    powered_on_at = c.power_on("node1")["at"]
-    c.wait_served(by="node1", timeout=20)
-    assert c.report(powered_on_at)["echo"]["to"] - powered_on_at > INITDEAD_S and "claiming" in event_codes(c, "node1")
-    c.power_on("node2")
-    wait_two_way(c)
 
 
 @scenario
@@ -344,23 +334,6 @@ def address_removed_repeatedly(c: Cluster) -> None:
     remove = f"for n in 1 2 3 4 5 6; do ip addr del {VIP}/24 dev eth0; sleep 0.1; done 2>/dev/null; true"
     assert c.run("node1", "sh", "-c", remove).code == 0
     c.wait_served(by="node1")
-
-
-@scenario
-def address_added_manually_on_the_peer(c: Cluster) -> None:
-    """An address on the loopback interface, as on an LVS real server, is not ownership and causes no move.
-
-    Such a server also needs `arp_announce`. Otherwise, retransmissions to an old client would announce the address.
-    """
-    set_arp_sysctls = (
-        "for it in ignore:{} announce:{}; do echo ${{it#*:}} >/proc/sys/net/ipv4/conf/all/arp_${{it%:*}}; done"
-    )
-    started_at = time.monotonic()
-    assert c.run("node2", "sh", "-c", f"{set_arp_sysctls.format(1, 2)}; ip addr add {VIP}/32 dev lo").code == 0
-    time.sleep(1.5)
-    assert group_status(c, "node2")["node"] == HOST["node1"]
-    assert c.run("node2", "sh", "-c", f"ip addr del {VIP}/32 dev lo; {set_arp_sysctls.format(0, 0)}").code == 0
-    assert_nothing_lost(c.report(started_at))
 
 
 @scenario

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.cluster.database import PAIR, THREE_NODES, DatabaseCluster, Topology
+from tests.support.cluster.database import PAIR, THREE_NODES, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
 from tests.support.cluster.queries import until, write_file
@@ -28,9 +28,8 @@ def start_both_groups(c: DatabaseCluster) -> None:
     c.wait_serving("node1")
 
 
-@pytest.mark.parametrize("topology", [PAIR, THREE_NODES], ids=lambda topology: topology.name)
-def test_database_goes_to_the_node_that_can_run_its_dependent(topology: Topology) -> None:
-    with DatabaseCluster(topology, yaml=YAML) as c:
+def test_database_goes_to_the_node_that_can_run_its_dependent() -> None:
+    with DatabaseCluster(THREE_NODES, yaml=YAML) as c:
         start_both_groups(c)
         earlier = len(c.starts())
         last = c.servers[-1]

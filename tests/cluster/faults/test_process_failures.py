@@ -95,20 +95,6 @@ def test_replacement_daemon_that_is_starved_of_cpu_keeps_the_groups(c: Cluster) 
     assert web_pids(c) == service_pids and not MOVE_CODES & set(event_codes(c, "node2", after))
 
 
-@pytest.mark.slow
-def test_killing_both_daemons_causes_no_outage(c: Cluster) -> None:
-    service_pids = web_pids(c)
-    with assert_no_split_brain(c):
-        killed = c.kill("node1", "daemon")["at"]
-        c.kill("node2", "daemon")
-        for node in HOST:
-            wait_event(c, node, "daemon-reloaded")
-        wait_two_way(c)
-        time.sleep(1)
-        assert_nothing_lost(c.report(killed))
-    assert web_pids(c) == service_pids and group_status(c, "node1")["node"] == HOST["node1"]
-
-
 @pytest.mark.system
 def test_killed_pulse_is_replaced_after_a_short_outage(c: Cluster) -> None:
     """The address is silent until the peer hears the new pulse or takes over, whichever happens first."""

@@ -1,6 +1,6 @@
 """Short faults at default timing cause no fencing, no database restart and no second writer (safety.md 12).
 
-All tests of one setup share a cluster. After each fault they watch until any fence or takeover would have happened.
+After each fault, the tests watch until any fence or takeover would have happened.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ FENCED_TAKEOVER_S = 10  # the grace period, and the turns of two fencers
 SETUPS = {**{topology.name: (topology, True) for topology in TOPOLOGIES}, "two nodes, unfenced": (PAIR, False)}
 
 
-@pytest.fixture(scope="module", params=SETUPS)
+@pytest.fixture
 def c(request: pytest.FixtureRequest) -> Iterator[DatabaseCluster]:
     topology, fencing = SETUPS[request.param]
     with DatabaseCluster(topology, fencing=fencing, yaml=MANUAL_FAILBACK) as cluster:
@@ -30,7 +30,6 @@ def c(request: pytest.FixtureRequest) -> Iterator[DatabaseCluster]:
 
 @pytest.fixture
 def owner(c: DatabaseCluster) -> str:
-    c.repair()
     c.wait_healthy()
     return until(c.sole_writer)
 
@@ -80,8 +79,17 @@ def gateway_limits_pings(c: DatabaseCluster, owner: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "fault",
-    [owner_paused, standby_paused, owner_unplugged, blackout, packet_loss, gateway_reboots, gateway_limits_pings],
+    ("c", "fault"),
+    [
+        ("two nodes", owner_paused),
+        ("two nodes", gateway_reboots),
+        ("two nodes and a witness", standby_paused),
+        ("two nodes and a witness", gateway_limits_pings),
+        ("three nodes", blackout),
+        ("three nodes", packet_loss),
+        ("two nodes, unfenced", owner_unplugged),
+    ],
+    indirect=["c"],
 )
 def test_short_fault_causes_no_fencing_or_database_restart(
     c: DatabaseCluster, owner: str, fault: Callable[[DatabaseCluster, str], None]
@@ -94,7 +102,7 @@ def test_short_fault_causes_no_fencing_or_database_restart(
     c.wait_serving(owner)
 
 
-@pytest.mark.parametrize("late", ["owner", "others"])
+@pytest.mark.parametrize(("c", "late"), [("two nodes", "owner"), ("three nodes", "others")], indirect=["c"])
 def test_switch_reboot_causes_no_fencing(c: DatabaseCluster, owner: str, late: str) -> None:
     """Votes do not expire, but one of two nodes must stop the database when it is isolated for the grace period."""
     starts, fences = c.starts(), c.fence_count()

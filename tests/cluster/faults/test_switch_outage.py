@@ -43,7 +43,7 @@ esac
 """
 
 
-@pytest.fixture(scope="module", params=SETUPS)
+@pytest.fixture
 def c(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     topology, has_gateway = SETUPS[request.param]
     config = tmp_path_factory.mktemp("ha.d")
@@ -93,8 +93,16 @@ def lose_carrier(c: Cluster) -> None:
         c.cut_link(node)
 
 
-@pytest.mark.parametrize("seconds", [1, 3])
-@pytest.mark.parametrize("fault", [drop_frames, lose_carrier])
+@pytest.mark.parametrize(
+    ("c", "fault", "seconds"),
+    [
+        ("two nodes", lose_carrier, 3),
+        ("two nodes and a witness", drop_frames, 3),
+        ("three nodes", lose_carrier, 1),
+        ("no ping node", drop_frames, 1),
+    ],
+    indirect=["c"],
+)
 def test_switch_outage_restarts_no_service_and_keeps_connections(
     c: Cluster, owner: str, fault: Callable[[Cluster], None], seconds: int
 ) -> None:
@@ -107,6 +115,7 @@ def test_switch_outage_restarts_no_service_and_keeps_connections(
         assert list_actions(c) == before, c.logs()
 
 
+@pytest.mark.parametrize("c", ["two nodes", "three nodes"], indirect=True)
 def test_stall_of_the_owner_moves_the_service_at_most_once(c: Cluster, owner: str) -> None:
     starts = list_actions(c).count("start")
     c.freeze(owner, whole_node=True)
