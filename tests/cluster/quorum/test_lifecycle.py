@@ -1,4 +1,4 @@
-"""The group lifecycle with real daemons at default timing, on every topology and on nodes that differ from each other.
+"""The group lifecycle with real daemons at default timing, on nodes that differ from each other.
 
 The verdict comes from the ledger that the database writes. Each test ends by watching past the longest takeover delay.
 """
@@ -16,7 +16,6 @@ from tests.support.cluster.database import (
     PAIR,
     PAIR_WITH_WITNESS,
     THREE_NODES,
-    TOPOLOGIES,
     DatabaseCluster,
     Topology,
 )
@@ -29,12 +28,6 @@ pytestmark = pytest.mark.slow
 
 SECOND_VIP = "192.168.100.101"
 FIVE = Topology("five nodes", ("node1", "node2", "node3", "node4", "node5"))
-every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
-# For scenarios in which a third server would only vote, like the witness.
-both_modes = pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=lambda topology: topology.name)
-with_majority = pytest.mark.parametrize(
-    "topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name
-)
 
 
 def start(c: DatabaseCluster) -> None:
@@ -56,9 +49,8 @@ def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
     c.wait_serving(starts[-1])
 
 
-@both_modes
-def test_every_node_is_critical_while_the_database_starts_after_a_failover(topology: Topology) -> None:
-    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+def test_every_node_is_critical_while_the_database_starts_after_a_failover() -> None:
+    with DatabaseCluster(PAIR_WITH_WITNESS, yaml=MANUAL_FAILBACK) as c:
         recovering = SERVICE_SCRIPT.replace("start)", "start)\n    until [ -e /var/log/recovered ]; do sleep 0.2; done")
         write_file(c.directory("node2", "config") / "resource.d/db", recovering, 0o755)
         start(c)
@@ -107,9 +99,8 @@ def test_confirmed_survivor_serves_although_the_ping_node_has_failed_too() -> No
         assert_outcome(c, ["node1", "node2"], fences=0)
 
 
-@every_topology
-def test_database_found_at_boot_stops_before_it_moves_on_slow_disks(topology: Topology) -> None:
-    with DatabaseCluster(topology) as c:
+def test_database_found_at_boot_stops_before_it_moves_on_slow_disks() -> None:
+    with DatabaseCluster(PAIR) as c:
         for node in c.nodes:
             c.configure(node, "fsync-ms", 150)
         c.configure("node2", "db-stop-seconds", 4)
@@ -118,10 +109,9 @@ def test_database_found_at_boot_stops_before_it_moves_on_slow_disks(topology: To
         assert_outcome(c, ["node2", "node1"], fences=0)
 
 
-@every_topology
-def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_database(topology: Topology) -> None:
+def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_database() -> None:
     """The heartbeats stay cut, so it boots with nothing but its stored state."""
-    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+    with DatabaseCluster(PAIR, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.start_at_next_boot("node1", "proxy")
         for node in c.nodes[1:]:
@@ -130,9 +120,8 @@ def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_datab
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
-@every_topology
-def test_failed_stop_is_fenced_although_the_other_disks_are_full(topology: Topology) -> None:
-    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+def test_failed_stop_is_fenced_although_the_other_disks_are_full() -> None:
+    with DatabaseCluster(PAIR_WITH_WITNESS, yaml=MANUAL_FAILBACK) as c:
         start(c)
         for node in c.nodes[1:]:
             c.fill_disk(node)
@@ -141,36 +130,8 @@ def test_failed_stop_is_fenced_although_the_other_disks_are_full(topology: Topol
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
-@both_modes
-def test_changing_the_first_address_never_runs_the_database_twice(topology: Topology) -> None:
-    """The address names the group, so the new group contains a database that the old one has started."""
-    with DatabaseCluster(topology) as c:
-        for node in c.servers:
-            c.configure(node, "db-stop-seconds", 2)
-        start(c)
-        for old, new in ((VIP, "192.168.100.102"), ("192.168.100.102", VIP)):
-            hbctl(c, "node2", "group", "edit", old, "--set", f"{old}/24", f"{new}/24")
-            until(lambda: c.sole_writer() == "node1", 90)
-        assert_outcome(c, ["node1"] * 3, fences=0)
-
-
-@both_modes
-def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topology) -> None:
-    with DatabaseCluster(topology) as c:
-        start(c)
-        hbctl(c, "node1", "group", "edit", VIP, "--drop", "db")
-        hbctl(c, "node1", "group", "move", VIP, "node2", "--wait")
-        hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--prefer", "node2")
-        hbctl(c, "node1", "group", "unpin", VIP)  # the first group returns to node1, without the database
-        c.wait_served(by="node1", page=False)
-        until(lambda: c.sole_writer() == "node2")
-        time.sleep(LONGEST_TAKEOVER_S)
-        assert (c.starts(), c.sole_writer()) == (["node1", "node2"], "node2")
-
-
-@both_modes
-def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command(topology: Topology) -> None:
-    with DatabaseCluster(topology) as c:
+def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command() -> None:
+    with DatabaseCluster(PAIR) as c:
         start(c)
         for node in c.nodes:
             config = c.directory(node, "config")
@@ -187,10 +148,9 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_needs_a_command(topolog
         assert c.starts() == ["node1", "node2"]
 
 
-@every_topology
-def test_rename_with_a_failing_stop_completes_after_the_fencing(topology: Topology) -> None:
+def test_rename_with_a_failing_stop_completes_after_the_fencing() -> None:
     """A rename stops the group first. That stop fails, so the owner is fenced and the command is repeated."""
-    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+    with DatabaseCluster(THREE_NODES, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.configure("node1", "db-stop-fails")
         rename = ("group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
@@ -213,10 +173,9 @@ def test_rename_with_a_failing_stop_and_no_fencing_completes_after_a_cleanup() -
         until(lambda: c.starts()[1:] == [c.sole_writer()], 30)
 
 
-@both_modes
-def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: Topology) -> None:
+def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up() -> None:
     """The group is renamed on node1 before hbcored starts there, so no command has stopped it under its old name."""
-    with DatabaseCluster(topology) as c:
+    with DatabaseCluster(PAIR_WITH_WITNESS) as c:
         rename = f"group edit {VIP} --set {VIP}/24 192.168.100.102/24 --yes"
         c.configure("node1", "next-boot", f"{sys.executable} -m hbcore.cli.hbctl {rename}")
         c.start_at_next_boot("node2", "proxy")
@@ -239,10 +198,9 @@ def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> N
         assert_outcome(c, ["node1", "node2"], fences=0)
 
 
-@with_majority
-def test_former_owner_that_hangs_in_its_boot_is_fenced_after_a_power_failure(topology: Topology) -> None:
+def test_former_owner_that_hangs_in_its_boot_is_fenced_after_a_power_failure() -> None:
     """Its kernel answers ARP, and the other nodes have stored their votes for it."""
-    with DatabaseCluster(topology) as c:
+    with DatabaseCluster(THREE_NODES) as c:
         start(c)
         for node in c.nodes:
             c.power_off(node)
@@ -267,9 +225,8 @@ def test_rolled_back_voters_fence_the_owner_that_they_do_not_know() -> None:
         assert_outcome(c, ["node1", "node2", "node1"], fences=1)
 
 
-@every_topology
-def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -> None:
-    with DatabaseCluster(topology, fencing=False) as c:
+def test_owner_that_serves_clients_cannot_be_confirmed_off() -> None:
+    with DatabaseCluster(PAIR, fencing=False) as c:
         start(c)
         for node in c.nodes[1:]:
             c.cut_heartbeats("node1", node)

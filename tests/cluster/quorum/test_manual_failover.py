@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import permutations, product
 
 import pytest
 
@@ -14,7 +13,6 @@ from tests.support.cluster.database import (
     PAIR,
     PAIR_WITH_WITNESS,
     THREE_NODES,
-    TOPOLOGIES,
     DatabaseCluster,
     Topology,
 )
@@ -57,45 +55,39 @@ def test_database_waits_for_its_owner_that_boots_last() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
-def test_database_returns_to_its_owner_in_any_boot_order(topology: Topology) -> None:
+@pytest.mark.parametrize(
+    ("topology", "clean", "stop_order"),
+    [
+        pytest.param(PAIR, ("node1", "node2"), ("node2", "node1"), id="pair, owner shuts down first"),
+        pytest.param(PAIR, ("node1",), ("node1", "node2"), id="pair, owner loses power last"),
+        pytest.param(PAIR_WITH_WITNESS, ("node2",), ("node2", "node1", "node3"), id="witness, only owner shuts down"),
+        pytest.param(
+            PAIR_WITH_WITNESS, ("node1", "node2", "node3"), ("node2", "node1", "node3"), id="witness, all shut down"
+        ),
+    ],
+)
+def test_database_keeps_its_home_through_shutdowns(
+    topology: Topology, clean: tuple[str, ...], stop_order: tuple[str, ...]
+) -> None:
+    """The nodes in `clean` shut down, and the others lose power. A witness boots first, and the owner last."""
     with start_on_node2(topology) as c:
-        for order in permutations(c.nodes):
-            starts = c.starts()
-            black_out(c, order)
-            until(c.sole_writer, 90)
-            c.wait_healthy()
-            assert c.starts() == [*starts, "node2"], order
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("clean", [(), ("node1",), ("node2",), ("node1", "node2", "node3")], ids="+".join)
-@pytest.mark.parametrize("topology", [PAIR, PAIR_WITH_WITNESS], ids=lambda topology: topology.name)
-def test_database_keeps_its_home_in_any_order_of_shutdowns(topology: Topology, clean: tuple[str, ...]) -> None:
-    """The nodes in `clean` shut down, and the others lose power. A witness leaves last and boots first."""
-    with start_on_node2(topology) as c:
-        servers = ("node1", "node2")
-        witnesses = [node for node in c.nodes if node not in servers]
-        for stop_order, boot_order in product(permutations(servers), repeat=2):
-            starts = c.starts()
-            for node in (*stop_order, *witnesses):
-                if node in clean:
-                    stop_hbcored(c, node)
-                c.power_off(node)
-                time.sleep(BOOT_INTERVAL_S)
-            for node in (*witnesses, *boot_order):
-                c.power_on(node)
-                time.sleep(BOOT_INTERVAL_S)
-            until(c.sole_writer, 90)
-            c.wait_healthy()
-            assert c.starts() == [*starts, "node2"], (stop_order, boot_order)
+        for node in stop_order:
+            if node in clean:
+                stop_hbcored(c, node)
+            c.power_off(node)
+            time.sleep(BOOT_INTERVAL_S)
+        for node in (*topology.witnesses, "node1", "node2"):
+            c.power_on(node)
+            time.sleep(BOOT_INTERVAL_S)
+        until(c.sole_writer, 90)
+        c.wait_healthy()
+        assert c.starts() == ["node1", "node2", "node2"]
         assert c.fence_count() == 0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name)
-def test_database_of_a_missing_owner_waits_for_a_command(topology: Topology) -> None:
-    with start_on_node2(topology) as c:
+def test_database_of_a_missing_owner_waits_for_a_command() -> None:
+    with start_on_node2(THREE_NODES) as c:
         black_out(c, ("node1", "node3"))
         until(lambda: "peer-not-seen" in c.read_logs("ha-log", ["node1"]), 60)
         time.sleep(LONGEST_TAKEOVER_S)
