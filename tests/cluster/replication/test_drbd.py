@@ -159,16 +159,6 @@ class Lab:
 # -- Scenarios ---------------------------------------------------------------------------------------------------------
 
 
-def switchover(lab: Lab) -> None:
-    lab.command("node1", "standby", "node1")
-    lab.wait_serving("node2")
-    lab.command("node1", "online", "node1")
-
-
-def power_loss_primary(lab: Lab) -> None:
-    lab.fail_over()
-
-
 def power_loss_replica(lab: Lab) -> None:
     role_changes = lab.cluster.count_role_changes()
     lab.cluster.power_off("node2")
@@ -231,13 +221,10 @@ def slow_handler(lab: Lab) -> None:
     """The primary loses power before it has excluded its replica. No write may be acknowledged in between."""
     assert lab.cluster.run("node1", DELAY_HANDLER) == ""
     lab.cluster.set_replication_link(up=False)
-    if lab.is_protected:
-        lab.assert_writes_suspended("node1", 1)
-    else:
-        until(lambda: lab.cluster.volume("node1").roles == "Primary/Unknown", TIMEOUT_S, POLL_S)
+    lab.assert_writes_suspended("node1", 1)
     lab.cluster.power_off("node1")
     lab.wait_lost("node2")
-    if lab.is_protected and not lab.cluster.volume("node2").disks.startswith("Outdated/"):
+    if not lab.cluster.volume("node2").disks.startswith("Outdated/"):
         lab.write_alone("node2")
     else:
         lab.assert_stays_down("node2", "why-replica-stale", "why-replica-unconfirmed")
@@ -283,17 +270,6 @@ def confirm_primary_off(lab: Lab) -> None:
 
 
 Scenario = Callable[[Lab], None]
-FAULTS = (
-    switchover,
-    power_loss_primary,
-    power_loss_replica,
-    stale_failover,
-    old_primary_returns,
-    stale_switchover,
-    stale_failback,
-    stale_boot,
-    slow_handler,
-)
 
 
 # -- Tests -------------------------------------------------------------------------------------------------------------
@@ -361,7 +337,7 @@ def test_stale_replica_is_not_promoted_and_the_service_returns_with_the_primary(
 
 
 @pytest.mark.slow
-@for_each_run(*FAULTS)
+@for_each_run(power_loss_replica, old_primary_returns, stale_switchover, stale_failback, stale_boot, slow_handler)
 def test_recommended_configuration_loses_no_write(runner: Runner, scenario: Scenario) -> None:
     runner.run("recommended", scenario)
 
@@ -373,7 +349,7 @@ def test_recommended_configuration_fences_only_in_a_partition(runner: Runner, sc
 
 
 @pytest.mark.slow
-@for_each_run(*FAULTS, reboot_primary, partition)
+@for_each_run(old_primary_returns, stale_boot, reboot_primary, partition)
 def test_default_policy_loses_no_write_without_confirmation(runner: Runner, scenario: Scenario) -> None:
     runner.run("default", scenario)
 

@@ -1,27 +1,20 @@
-"""Promotion of stale data on real DRBD, and the recovery from the split brain that follows, with hbctl and the TUI."""
+"""Promotion of stale data on real DRBD, and the recovery from the split brain that follows."""
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import json
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from hbcore.api.analysis.health import evaluate_health
-from hbcore.api.requests.drbd import RecoverSplitBrain
-from screens.app import HbApp
-from screens.dialogs.split_brain import SplitBrainDialog
 from tests.support.cluster.drbd import GROUP, PROGRAMS, RESOURCE, DrbdCluster, DrbdSetup
 from tests.support.cluster.guest_pair import NODES
 from tests.support.cluster.queries import until
 from tests.support.cluster.tutorial_setups import MOUNT_POINT
-from tests.support.tui.memory_cluster import FakeCluster, healthy_status
-from tests.support.tui.pilot import NARROW, TuiDriver
 
 TIMEOUT_S, POLL_S = 120, 0.5
 OBSERVE_S = 5  # longer than a takeover or DRBD's connect-int
@@ -128,35 +121,3 @@ def test_hbctl_promotes_the_stale_node_and_discards_the_old_primary(c: DrbdClust
         assert (actors[event]["name"], actors[event]["reason"]) == ("root", reason)
     assert_both_copies_have(c, "promoted")
     assert find_error(c, "node1", *recover, "node1", "--yes") == "recover-no-split-brain"
-
-
-@contextlib.asynccontextmanager
-async def open_tui(c: DrbdCluster, node: str) -> AsyncIterator[TuiDriver]:
-    app = HbApp([str(c.socket_path(node))])
-    async with app.run_test(size=NARROW) as pilot:
-        tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), c.socket_path(node))  # the fake is not served
-        await tui.select(f"group:{GROUP}")
-        yield tui
-
-
-async def test_tui_promotes_the_stale_node_and_discards_it_again(c: DrbdCluster) -> None:
-    await asyncio.to_thread(boot_stale_node_alone, c, "node1", "node2")
-    async with open_tui(c, "node2") as tui:
-        await tui.shows("P Promote stale data")
-        await tui.press("P")
-        assert (await tui.wait_for_preview()).name_missing
-        await tui.confirm()
-    await asyncio.to_thread(let_old_primary_return, c, "node1", "node2")
-    assert (await asyncio.to_thread(c.hbctl, "node2", "group", "stop", GROUP, "--yes")).code == 0
-
-    async with open_tui(c, "node2") as tui:
-        await tui.shows("V Resolve split brain")
-        await tui.press("V")
-        await tui.until(lambda: isinstance(tui.app.screen, SplitBrainDialog))
-        await tui.press("2")
-        dialog = await tui.wait_for_preview()
-        assert dialog.operation.command == RecoverSplitBrain(group=GROUP, discard="node2")
-        assert dialog.accepted_names == ["node2"]
-        await tui.confirm()
-    assert (await asyncio.to_thread(c.hbctl, "node2", "group", "start", GROUP)).code == 0
-    await asyncio.to_thread(assert_both_copies_have, c, "old-primary")

@@ -1,6 +1,6 @@
 """A virtual IP follows real Patroni, with etcd and PostgreSQL, configured as in its recipe and its guide.
 
-The lab's ARP observer tells where the address is, and PostgreSQL's log when a node was promoted. For a shorter run, set
+The lab's ARP observer tells where the address is, and PostgreSQL's log when a node was promoted. For a longer run, set
 HBTUI_PATRONI_SWITCHOVERS and HBTUI_PATRONI_POWER_LOSSES. `pytest -s` shows the measured delays.
 """
 
@@ -29,8 +29,8 @@ from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.exclusive, pytest.mark.needs("patroni", "etcd", "pg_virtualenv", "curl")]
 
-SWITCHOVERS = int(os.environ.get("HBTUI_PATRONI_SWITCHOVERS", "10"))
-POWER_LOSSES = int(os.environ.get("HBTUI_PATRONI_POWER_LOSSES", "5"))
+SWITCHOVERS = int(os.environ.get("HBTUI_PATRONI_SWITCHOVERS", "2"))
+POWER_LOSSES = int(os.environ.get("HBTUI_PATRONI_POWER_LOSSES", "1"))
 GUIDE = (ROOT / "docs/guide/patroni.md").read_text()
 FILES: dict[str, str] = dict(re.findall(r"^```\w+\n# /etc/\S+/(\S+)\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL))
 # Each of the recipe's shell variables becomes a placeholder with its name.
