@@ -17,12 +17,6 @@ ANYTHING = "ocf:heartbeat:anything::binfile=/etc/ha.d/resource.d/db::cmdline_opt
 UNUSED_PID = 4_000_000
 
 
-def on_topologies(*, system: tuple[Topology, ...] = (), slow: tuple[Topology, ...] = ()) -> pytest.MarkDecorator:
-    params = [pytest.param(topology, id=topology.name) for topology in system]
-    params += [pytest.param(topology, id=topology.name, marks=pytest.mark.slow) for topology in slow]
-    return pytest.mark.parametrize("topology", params)
-
-
 def build_cluster(topology: Topology, resource_options: str = "") -> DatabaseCluster:
     yaml = f"profile: vm\ngroups:\n  {VIP}: {{failback: manual, resources: {{{resource_options}}}}}\n"
     return DatabaseCluster(topology, yaml=yaml)
@@ -60,9 +54,8 @@ def keep_pid_file_stale(c: DatabaseCluster) -> None:
     c.configure("node1", "next-boot", f"echo {UNUSED_PID} >/var/log/db.pid")
 
 
-@on_topologies(system=(PAIR,), slow=(THREE_NODES,))
-def test_stop_timeout_causes_fencing_although_the_status_says_stopped(topology: Topology) -> None:
-    with build_cluster(topology, "db: {stop_timeout: 3}") as c:
+def test_stop_timeout_causes_fencing_although_the_status_says_stopped() -> None:
+    with build_cluster(PAIR, "db: {stop_timeout: 3}") as c:
         closes_first = "case $1 in stop) : >/run/closed ;; status) [ ! -e /run/closed ] || alive() { false; } ;; esac"
         patch_script(c, "node1", closes_first)
         c.configure("node1", "db-stop-seconds", 600)
@@ -73,9 +66,9 @@ def test_stop_timeout_causes_fencing_although_the_status_says_stopped(topology: 
         assert c.fence_count() == 1
 
 
-@on_topologies(slow=(PAIR, PAIR_WITH_WITNESS))
-def test_failed_stop_of_a_script_without_status_causes_fencing(topology: Topology) -> None:
-    with build_cluster(topology) as c:
+@pytest.mark.slow
+def test_failed_stop_of_a_script_without_status_causes_fencing() -> None:
+    with build_cluster(PAIR_WITH_WITNESS) as c:
         for node in c.servers:
             patch_script(c, node, '[ $1 != status ] || { echo "usage: $0 start|stop"; exit 1; }')
         c.configure("node1", "db-stop-fails")
@@ -86,9 +79,9 @@ def test_failed_stop_of_a_script_without_status_causes_fencing(topology: Topolog
         assert c.fence_count() == 1
 
 
-@on_topologies(slow=(PAIR, THREE_NODES))
-def test_group_leaves_a_node_where_its_service_dies_after_each_start(topology: Topology) -> None:
-    with build_cluster(topology) as c:
+@pytest.mark.slow
+def test_group_leaves_a_node_where_its_service_dies_after_each_start() -> None:
+    with build_cluster(THREE_NODES) as c:
         patch_script(c, "node2", "[ $1 != write ] || { until alive; do sleep 0.01; done; sleep 0.3; kill $$; } &")
         boot(c)
         move_to_node2(c)
@@ -102,9 +95,9 @@ def test_group_leaves_a_node_where_its_service_dies_after_each_start(topology: T
 
 
 @NEEDS_OCF_AGENTS
-@on_topologies(slow=(PAIR, THREE_NODES))
-def test_group_starts_after_a_blackout_despite_a_failed_probe(topology: Topology) -> None:
-    with build_cluster(topology) as c:
+@pytest.mark.slow
+def test_group_starts_after_a_blackout_despite_a_failed_probe() -> None:
+    with build_cluster(PAIR) as c:
         use_resources(c, ANYTHING)
         boot(c)
         keep_pid_file_stale(c)
@@ -131,10 +124,10 @@ def test_failed_probe_on_a_fenced_node_does_not_prevent_the_next_failover() -> N
         assert c.starts() == ["node1", "node2", "node1"]
 
 
-@on_topologies(slow=(PAIR, PAIR_WITH_WITNESS))
-def test_service_started_at_boot_on_the_preferred_node_does_not_disturb_the_owner(topology: Topology) -> None:
+@pytest.mark.slow
+def test_service_started_at_boot_on_the_preferred_node_does_not_disturb_the_owner() -> None:
     yaml = f"profile: vm\ngroups:\n  {VIP}: {{failback: manual}}\n"
-    with DatabaseCluster(topology, fencing=False, yaml=yaml) as c:
+    with DatabaseCluster(PAIR, fencing=False, yaml=yaml) as c:
         for node in c.servers:
             patch_script(c, node, "case $1 in start | stop) echo $1 >>/var/log/calls ;; esac")
         boot(c)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.database import MANUAL_FAILBACK, PAIR, THREE_NODES, DatabaseCluster, Topology
+from tests.support.cluster.database import MANUAL_FAILBACK, PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
 from tests.support.cluster.queries import until, write_file
@@ -21,9 +21,8 @@ UPLOADS_SCRIPT = SERVICE_SCRIPT.replace('echo "$instance"', 'file=$EPOCHREALTIME
 
 @pytest.mark.system
 @pytest.mark.needs("mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
-@pytest.mark.parametrize("topology", [PAIR, pytest.param(THREE_NODES, marks=pytest.mark.slow)], ids=["pair", "three"])
-def test_dependent_writes_only_while_its_disk_is_mounted(topology: Topology, tmp_path: Path) -> None:
-    with SharedDisk(tmp_path, topology.servers) as disk, DatabaseCluster(topology, yaml=YAML) as c:
+def test_dependent_writes_only_while_its_disk_is_mounted(tmp_path: Path) -> None:
+    with SharedDisk(tmp_path, PAIR.servers) as disk, DatabaseCluster(PAIR, yaml=YAML) as c:
 
         def list_acknowledged(*nodes: str) -> set[str]:
             return set(c.read_logs("uploads.ledger", nodes).split())

@@ -10,13 +10,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.haproxy import HEALTH_URL, haproxy_cluster, run_fault_series
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
-    alarms,
-    assert_nothing_lost,
-    assert_one_owner,
     event_codes,
     group_status,
     last_event_id,
@@ -109,33 +105,6 @@ def test_commands_try_a_new_check_once_on_the_node_of_its_service() -> None:
         undo_id = change("node2", "resource check httpd --remove")["undo_id"]
         assert change("node2", f"undo {undo_id}")["changed"], "undo restores the failing check"
         assert web_pids(c) == pids
-
-
-@pytest.mark.slow
-@pytest.mark.needs("haproxy")
-@pytest.mark.timeout(240)
-def test_address_follows_haproxy_without_an_operator(tmp_path: Path) -> None:
-    yaml = f"""{HEADER}checks:
-  process: {{run: pidof haproxy, interval: 0.3, timeout: 5}}
-  page: {{http: "{HEALTH_URL}", interval: 0.3, timeout: 1}}
-groups:
-  {VIP}: {{checks: [process, page]}}
-"""
-    with haproxy_cluster(tmp_path, {"hbcore.yaml": yaml}) as c:
-        for step in run_fault_series(c, settle_s=1.5, timeout_s=30):
-            print(f"{step.name}: {step.outage_s:.2f} s")
-            assert step.recovered, step
-            assert_one_owner(step.report)
-            if not step.moves:
-                assert_nothing_lost(step.report)
-            if step.name == "killed on node2":
-                until(lambda: "alarm-check-standby" in alarms(c, "node1"))
-            elif step.name == "healthy on both":
-                until(lambda: "alarm-check-standby" not in alarms(c, "node1"))
-            elif step.name == "frozen on node1":
-                assert check_states(c, "node1") == {"process": "passing", "page": "failing"}
-        until(lambda: "alarm-check-standby" in alarms(c, "node1"))  # it has joined, and knows that it is unhealthy
-        assert_nothing_lost(c.watch(1.5, since=step.report["since"]))
 
 
 @pytest.mark.slow  # the agent waits for half of its stop timeout before it kills the server

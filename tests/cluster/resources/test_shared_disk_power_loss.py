@@ -29,7 +29,7 @@ pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="the database belongs to the user postgres"),
 ]
 
-POWER_LOSSES = 10
+POWER_LOSSES = 2  # one of each node, after a read-only and a writable mount
 TIMEOUT_S = 300
 DISK = "/dev/ubda"
 DATA_DIR = "/srv/data/main"

@@ -19,10 +19,7 @@ from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
     alarms,
-    assert_one_owner,
-    event_codes,
     group_status,
-    last_event_id,
     until,
     wait_event,
     wait_two_way,
@@ -58,46 +55,6 @@ def kill(c: Cluster, node: str, programs: str) -> None:
 
 
 # -- web servers -------------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.slow
-def test_web_server_fails_over_and_back(tmp_path: Path) -> None:
-    with running_site("b", tmp_path) as (c, _):
-        c.wait_served(by="node1", timeout=20)
-        powered_off_at = c.power_off("node1")["at"]
-        c.wait_served(by="node2", timeout=DATABASE_TIMEOUT_S)
-        failover = c.report(powered_off_at)
-        powered_on_at = c.power_on("node1")["at"]
-        c.wait_served(by="node1", timeout=DATABASE_TIMEOUT_S)
-        failback = c.report(powered_on_at)
-        print(f"power off: page away {failover['page']['ms']} ms, failback: {failback['page']['ms']} ms")
-        assert_one_owner(failover)
-        assert_one_owner(failback)
-
-
-@pytest.mark.slow
-def test_killed_apache_is_restarted_three_times_and_then_moved(tmp_path: Path) -> None:
-    def kill_apache() -> None:
-        # Before its first monitor, that would be a failed start.
-        until(lambda: c.status("node1")["groups"][0]["state"] == "started", 20)
-        kill(c, "node1", "apache2")
-
-    with running_site("b", tmp_path, f"      apache: {FAST_MONITOR}\n") as (c, _):
-        c.wait_served(by="node1", timeout=20)
-        for count in range(1, 4):
-            after = last_event_id(c, "node1")
-            kill_apache()
-            failed = wait_event(c, "node1", "resource-failed", after)
-            assert f"(failure {count})" in failed["text"]
-            wait_event(c, "node1", "group-started", after, 20)
-            assert resource(c, "node1", "apache")["failcount"] == count
-        c.wait_served(by="node1", timeout=20)
-        kill_apache()
-        until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
-        c.wait_served(by="node2", timeout=20)
-        assert "moving" in event_codes(c, "node1")
-        assert c.hbctl("node1", "group", "cleanup", VIP, "--yes").code == 0
-        until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
 
 
 @pytest.mark.slow

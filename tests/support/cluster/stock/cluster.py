@@ -24,26 +24,19 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from hbcore.lab import fence_agent
-from tests.support.cluster.containers import HOST_ROOT, VIP, Container, create_network
+from tests.support.cluster.containers import VIP, Container, create_network
 from tests.support.cluster.rack import Rack, run_rack
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.sql_writer import SqlWriter
 from tests.support.cluster.stock.observer import Observer, list_processes, observe
-from tests.support.cluster.stock.services import APACHE, StockService, describe_services
+from tests.support.cluster.stock.services import StockService, describe_services
 from tests.support.cluster.workstation import Workstation
 from tests.support.wait import until
 
 T = TypeVar("T")
 TIMEOUT_S = 120.0
 DETECTION_S = 30.0  # the default `monitor_interval` plus `monitor_timeout` (docs/reference/health.md)
-# An overlay of this machine has no boot services, and scripts/setup has disabled its servers.
-ENABLE_SCRIPT = """set -e
-mkdir -p /root/.ssh /var/log/journal
-systemctl add-wants sysinit.target systemd-journald.service systemd-journal-flush.service
-systemctl start systemd-journald systemd-journal-flush
-systemctl enable {units}
-"""
-# Does what udev does on a real server, and creates the directories in /run that an overlay of this machine lacks.
+# Does what udev does on a real server, and creates the directories in /run that the agents need.
 DISKS_UNIT = """[Unit]
 DefaultDependencies=no
 Before=sysinit.target
@@ -198,15 +191,15 @@ def wait_for(condition: Callable[[], object], description: str) -> None:
 
 @contextmanager
 def run_stock_cluster(
-    directory: Path, services: Sequence[StockService], base: Path = HOST_ROOT, package: Path | None = None
+    directory: Path, services: Sequence[StockService], base: Path, package: Path
 ) -> Iterator[StockCluster]:
     """Yield a healthy cluster that does not manage the services yet.
 
     Args:
         directory: An empty directory for the disks, commands.log and the journal of each node.
         services: Those to run. The others are disabled.
-        base: A Debian tree with all services, or this machine's root file system, which runs this checkout.
-        package: The package of hbtui to install in a Debian tree.
+        base: A Debian tree with all services.
+        package: The package of hbtui to install.
     """
     with ExitStack() as stack:
         disks = {}
@@ -226,9 +219,8 @@ def run_stock_cluster(
             admin.share_credentials(node)
             shutil.copy(fence_agent.__file__, node.path("/usr/sbin/fence_lab"))
             node.path("/usr/sbin/fence_lab").chmod(0o755)
-            if package is not None:
-                shutil.copy(package, node.path(PACKAGE_PATH))
-                node.run(INSTALL_SCRIPT)
+            shutil.copy(package, node.path(PACKAGE_PATH))
+            node.run(INSTALL_SCRIPT)
 
         run_parallel(prepare, nodes)
         for service in disks:
@@ -259,11 +251,8 @@ def _attach_disks(node: Container, disks: Mapping[StockService, SharedDisk]) -> 
 def _configure_services(node: Container, services: Sequence[StockService]) -> None:
     node.run("rm -f /etc/resolv.conf")  # no name server is reachable, and MariaDB looks up its clients
     units = [service.unit for service in services]
-    if node.base == HOST_ROOT:
-        node.run(ENABLE_SCRIPT.format(units=" ".join(units)))
-    else:
-        node.run("systemctl mask --now apt-daily.timer apt-daily-upgrade.timer logrotate.timer")
-    for service in [APACHE] if node.base == HOST_ROOT else describe_services(node.base):
+    node.run("systemctl mask --now apt-daily.timer apt-daily-upgrade.timer logrotate.timer")
+    for service in describe_services(node.base):
         node.run(f"systemctl stop {service.unit}")
         if service.unit not in units:
             node.run(f"systemctl disable {service.wrapper or service.unit}")
