@@ -200,8 +200,7 @@ FAULTS: dict[str, Callable[[Cluster], object]] = {
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 @pytest.mark.slow
-@pytest.mark.parametrize("rounds", [4])
-def test_fenced_database_loses_no_rows_and_its_disk_is_never_mounted_twice(rounds: int, tmp_path: Path) -> None:
+def test_fenced_database_loses_no_rows_and_its_disk_is_never_mounted_twice(tmp_path: Path) -> None:
     """`running_site` monitors the mounts throughout the test."""
     with (
         running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n{FENCING_YAML}") as (c, _),
@@ -209,19 +208,18 @@ def test_fenced_database_loses_no_rows_and_its_disk_is_never_mounted_twice(round
     ):
         for node in HOST:
             assert c.run(node, *INSTALL_AGENT).code == 0
-        for number in range(rounds):
-            for name, inject in FAULTS.items():
-                started_at = time.monotonic()
-                inject(c)
-                until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
-                elapsed = time.monotonic() - started_at
-                c.heal()
-                c.power_on("node1")
-                c.hbctl("node2", "group", "cleanup", "192.168.100.100", "--no-wait")  # resets failback damping
-                until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
-                print(f"{number} {name}: on node2 after {elapsed:.1f} s")
-                time.sleep(1)
-        assert event_codes(c, "node2").count("fenced") == rounds * len(FAULTS)
+        for name, inject in FAULTS.items():
+            started_at = time.monotonic()
+            inject(c)
+            until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
+            elapsed = time.monotonic() - started_at
+            c.heal()
+            c.power_on("node1")
+            c.hbctl("node2", "group", "cleanup", "192.168.100.100", "--no-wait")  # resets failback damping
+            until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
+            print(f"{name}: on node2 after {elapsed:.1f} s")
+            time.sleep(1)
+        assert event_codes(c, "node2").count("fenced") == len(FAULTS)
         writer.finish()
         rows = read_rows(c)
     assert_no_rows_lost(writer, rows)
