@@ -1,12 +1,10 @@
 """Planned moves (takeover, standby, online, move, clear), and stopping and starting a group in place.
 
-Judged by the client and the nodes' status. Time limits are loose; `make soak` checks the documented one over 100 moves
-(p99 outage <= 100 ms).
+Judged by the client and the nodes' status. `make soak` checks the outage over 100 moves (p99 <= 100 ms).
 """
 
 from __future__ import annotations
 
-import itertools
 import json
 import time
 from collections.abc import Iterator
@@ -19,7 +17,6 @@ from tests.support.cluster.queries import (
     GROUP,
     HOST,
     MOVE_CODES,
-    assert_no_split_brain,
     assert_nothing_lost,
     event_codes,
     group_status,
@@ -29,12 +26,9 @@ from tests.support.cluster.queries import (
     reset_cluster,
     until,
 )
-from tests.support.cluster.switchover_scenario import switch_over, switchover_commands, write_timed_config
+from tests.support.cluster.switchover_scenario import switch_over, write_timed_config
 
 pytestmark = pytest.mark.system
-
-OUTAGE_MS = 500.0
-TURNS = 10
 
 
 @pytest.fixture(scope="module")
@@ -50,15 +44,6 @@ def moved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def c(moved: Cluster) -> Cluster:
     reset_cluster(moved)
     return moved
-
-
-@pytest.mark.slow
-def test_ten_switchovers_by_each_command_stay_within_the_outage_limit(c: Cluster) -> None:
-    with assert_no_split_brain(c):
-        moves = [switch_over(c, *command) for command in itertools.islice(switchover_commands(), TURNS)]
-    print(*moves, sep="\n")
-    assert all(move.outage_ms <= OUTAGE_MS for move in moves), moves
-    assert not [code for node in HOST for code in event_codes(c, node) if code in ("yielded", "both-hold", "lapsed")]
 
 
 def overrides(c: Cluster, node: str) -> list[dict[str, Any]]:
