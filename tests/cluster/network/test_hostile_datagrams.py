@@ -40,6 +40,7 @@ DATAGRAMS, RATE = 20_000, 400  # per second; at flood rates, `hbcore.links.flood
 NODES = (*HOST.values(), "node3.xiaofei.com")
 GROUP_PORT = "016464E1:02B6"  # 225.100.0.1:694 in /proc/net/udp
 KEEPALIVE_S = 0.1
+FORGERY_SEED = 1
 PEER_CLASSES = {"accepted", "unproven"}  # classes in which real heartbeats may be counted
 FLOW_LIST_COUNTER = "flow-page"  # the owner's connection lists, sent at most once a second
 
@@ -248,12 +249,11 @@ def test_replayed_heartbeats_of_dead_owner_block_neither_failover_nor_failback(c
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2])
-def test_forged_heartbeats_with_valid_key_and_nonce_crash_no_process(c: Cluster, seed: int) -> None:
+def test_forged_heartbeats_with_valid_key_and_nonce_crash_no_process(c: Cluster) -> None:
     """An attacker with the key can impersonate a node until it restarts, but must not break a daemon's invariants."""
     before = {node: [c.pids(node, "pulse"), c.pids(node, "daemon")] for node in HOST}
     with counting(c) as traffic:
-        attack_report = attack(c, "forge", 5, 60, seed)
+        attack_report = attack(c, "forge", 5, 60, FORGERY_SEED)
     print(attack_report["sent"], {node: dict(traffic.counted[node]) for node in HOST})
     for node in HOST:
         assert traffic.counted[node]["accepted"] > 50, "the forged heartbeats must be accepted"

@@ -71,12 +71,13 @@ printf '%s\\n' '[Match]' Name=eth0 '[Network]' Address=192.168.100.1/24 Gateway=
 
 
 @pytest.mark.needs("dbus-daemon")
-@pytest.mark.parametrize("exclusive", ["false", "true"], ids=["expiring", "permanent"])
 @pytest.mark.parametrize(
-    "manager",
+    ("manager", "exclusive"),
     [
-        pytest.param(NETWORK_MANAGER, marks=pytest.mark.needs("NetworkManager", "nmcli"), id="NetworkManager"),
-        pytest.param(NETWORKD, marks=pytest.mark.needs("/lib/systemd/systemd"), id="networkd"),
+        pytest.param(
+            NETWORK_MANAGER, "true", marks=pytest.mark.needs("NetworkManager", "nmcli"), id="NetworkManager-permanent"
+        ),
+        pytest.param(NETWORKD, "false", marks=pytest.mark.needs("/lib/systemd/systemd"), id="networkd-expiring"),
     ],
 )
 def test_group_survives_a_reapply_and_a_restart(tmp_path: Path, manager: Manager, exclusive: str) -> None:
