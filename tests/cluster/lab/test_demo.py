@@ -35,16 +35,6 @@ def run_demo(*arguments: str) -> tuple[int, dict[str, Any]]:
     return result.returncode, json.loads(result.stdout)
 
 
-@pytest.mark.slow  # `make demo ARGS=--once` does the same with three nodes
-def test_tutorial_cluster_fails_over_and_back() -> None:
-    code, summary = run_demo()
-    assert code == 0, summary
-    assert summary["ok"] and summary["moved"] and summary["came_back"] and not summary["two_owners"]
-    for step, node in (("start", "node1"), ("takeover", "node2"), ("failback", "node1")):
-        assert summary[step]["node"] == node and summary[step]["served"]
-    assert (summary["takeover"]["echo"]["before"], summary["takeover"]["echo"]["after"]) == ("node1", "node2")
-
-
 @pytest.mark.slow
 def test_demo_fails_if_no_takeover_happens() -> None:
     """The boot command starts the service only on node1."""
