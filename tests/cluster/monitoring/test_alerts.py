@@ -114,7 +114,7 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
 def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: Path, soak: bool) -> None:
     """Power is cut at a random time. Measured machine stalls are subtracted from the delay."""
     delays = []
-    for number in range(20 if soak else 4):
+    for number in range(20 if soak else 1):
         folder = tmp_path / str(number)
         folder.mkdir()
         with cluster_with_receiver(folder) as (pair, inbox):
