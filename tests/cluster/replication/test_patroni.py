@@ -51,7 +51,7 @@ install -d -o etcd -g etcd /var/log/data-etcd
 ln -s /var/log/data-postgresql /var/lib/postgresql
 ln -s /var/log/data-etcd /var/lib/etcd
 rm /etc/patroni && mkdir /etc/patroni && fill config.yml >/etc/patroni/config.yml
-(start etcd env ETCD_DATA_DIR=/var/lib/etcd/default $(fill etcd) etcd)
+(start etcd env $(fill etcd) etcd)
 (export HOME=/var/lib/postgresql PYTHONPATH=; start postgres patroni /etc/patroni/config.yml)
 exec "$@"
 """
