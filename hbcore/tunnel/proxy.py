@@ -36,7 +36,7 @@ from hbcore.tunnel.tls import TlsContexts, load_contexts
 
 CONNECT_TIMEOUT_S = 3.0  # for the connection and the TLS handshake
 RETRY_INTERVAL_S = 2.0  # for an interface or port that is unavailable
-MAX_CONNECTIONS_PER_NODE = 4  # concurrent inbound connections; a daemon needs only one
+MAX_CONNECTIONS_PER_NODE = 16  # inbound: one from the peer's daemon, and one from each TUI and command on that peer
 LISTEN_BACKLOG = 8
 PRIVILEGED_PORT_LIMIT = 1024  # only root can bind lower ports, ip(7)
 DEAD_PEER_TIMEOUT_S = 10  # a connection is closed if the other end does not respond for this long

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import json
 import re
 import sys
@@ -9,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from hbcore.api.client.public import connect, resolve_node_target
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, until
 
@@ -87,3 +90,19 @@ def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients(
         hidden_key.rename(key_path)
         c.kill("node2", "pulse", "HUP")
         until(lambda: _try_peer_command(c) == ("admin", "done"))
+
+
+def test_configuration_can_be_changed_while_ten_dashboards_are_open_on_one_node() -> None:
+    async def change_with_open_sessions() -> None:
+        route = resolve_node_target(HOST["node2"], c.socket("node1"))
+        async with contextlib.AsyncExitStack() as sessions:
+            for _ in range(10):  # each TUI keeps one connection to every peer
+                await sessions.enter_async_context(connect(route))
+            result = await asyncio.to_thread(c.hbctl, "node1", "group", "edit", VIP, "--note", "watched", "--yes")
+            assert result.code == 0, result
+
+    with Cluster() as c:
+        c.start()
+        c.wait_served(by="node1")
+        until(lambda: "daemon-started" in _codes(c, "node1", "node2"))
+        asyncio.run(change_with_open_sessions())
