@@ -11,7 +11,7 @@ neither the engine nor the evaluation of health and alarms may import it.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Literal
+from typing import Literal, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,30 +25,55 @@ from hbcore.messages.coded_text import get_argument
 from hbcore.messages.i18n import first_sentence
 
 UNFENCED_NODE, MANUAL_FAILOVER = "unfenced-node", "manual-failover"
-# The name of the risk for each code in `Protection.gaps`. These names are keys in hbcore.yaml.
-RISK_BY_GAP = {
-    "H1": "no-fencing",
-    "H2": "partition",
-    "H3": "no-ping-node",
-    "H4": "hung-node",
-    "H5": "paused-vm",
-    "H6": "no-guard",
-    "H7": "weak-key",
-    "H8": "stale-data",
-    "H8-allowed": "stale-data",
-    "unfenced": UNFENCED_NODE,
-    "no-status": "no-status",
-    "no-process": "no-status",
-    "blind": "unanswered-probes",
-    "suspended": "ping-unreachable",
-    "pcmk-gap-disabled": "fencing-disabled",
-    "pcmk-gap-no-device": "no-fencing",
-    "pcmk-gap-node": UNFENCED_NODE,
-    "pcmk-gap-stopped": "fencing-stopped",
+
+_Stake = Literal["data", "address", "availability"]
+
+
+class _RiskKind(Struct, frozen=True):
+    """The risk that a protection gap stands for.
+
+    Attributes:
+        name: Its key in hbcore.yaml.
+        harms_data: An exclusive group can run twice, or on stale data.
+        duplicates_addresses: A virtual IP can be active on two nodes.
+    """
+
+    name: str
+    harms_data: bool = True
+    duplicates_addresses: bool = True
+
+    def find_stake(self, group: GroupStatus) -> _Stake:
+        """Return the worst that is at stake for a group."""
+        if self.harms_data and group.exclusive:
+            return "data"
+        return "address" if self.duplicates_addresses and list_addresses(group) else "availability"
+
+
+def _define_downtime_risk(name: str) -> _RiskKind:
+    return _RiskKind(name, harms_data=False, duplicates_addresses=False)
+
+
+_RISK_BY_GAP = {  # by the code in `Protection.gaps`
+    "H1": _RiskKind("no-fencing"),
+    "H2": _RiskKind("partition"),
+    "H3": _RiskKind("no-ping-node"),
+    "H4": _RiskKind("hung-node"),
+    "H5": _RiskKind("paused-vm"),
+    "H6": _RiskKind("no-guard"),
+    "H7": _RiskKind("weak-key"),
+    "H8": _RiskKind("stale-data"),
+    "H8-allowed": _RiskKind("stale-data"),
+    "unfenced": _define_downtime_risk(UNFENCED_NODE),
+    "no-status": _RiskKind("no-status", duplicates_addresses=False),
+    "no-process": _define_downtime_risk("no-status"),
+    "blind": _RiskKind("unanswered-probes"),
+    "suspended": _RiskKind("ping-unreachable"),
+    "pcmk-gap-disabled": _RiskKind("fencing-disabled"),
+    "pcmk-gap-no-device": _define_downtime_risk("no-fencing"),
+    "pcmk-gap-node": _define_downtime_risk(UNFENCED_NODE),
+    "pcmk-gap-stopped": _define_downtime_risk("fencing-stopped"),
 }
-RISK_NAMES = tuple(dict.fromkeys((*RISK_BY_GAP.values(), MANUAL_FAILOVER)))
-# These keep a group down. The others let it run twice, or on stale data.
-_AVAILABILITY_RISKS = (MANUAL_FAILOVER, UNFENCED_NODE, "no-status", "fencing-stopped")
+RISK_NAMES = tuple(dict.fromkeys((*(kind.name for kind in _RISK_BY_GAP.values()), MANUAL_FAILOVER)))
 _GUARD_DISABLED = "guard: off"  # as the error of gap H6; any other error concerns only the responding node
 
 RiskState = Literal["open", "accepted", "resolved"]
@@ -84,14 +109,25 @@ class Risk(Struct, frozen=True, kw_only=True):
     acceptance: RiskAcceptance | None = None
 
 
+class _Target(Struct, frozen=True):
+    """A group that a risk affects, and what it stands to lose."""
+
+    group: GroupStatus
+    stake: _Stake
+
+
 class _Exposure(Struct, frozen=True):
     """A risk before acceptance is considered. `nodes` is empty unless the risk is specific to some nodes."""
 
     name: str
     explanation: str
-    groups: list[GroupStatus]
+    targets: list[_Target]
     nodes: list[str] = []
     gap: str = ""
+
+    @property
+    def groups(self) -> list[GroupStatus]:
+        return [target.group for target in self.targets]
 
 
 def list_risks(status: ClusterStatus) -> list[Risk]:
@@ -126,30 +162,35 @@ def describe_acceptance(risk: Risk) -> list[str]:
 
 
 def _find_exposures(status: ClusterStatus) -> Iterator[_Exposure]:
+    services = [group for group in status.groups if group.kind != "fencing"]
     groups_by_gap: dict[str, list[GroupStatus]] = {}
-    for group in status.groups:
-        for gap in group.protection.gaps:
+    for group in services:
+        protection = status.protection if status.is_pacemaker else group.protection  # its gaps concern all groups
+        for gap in protection.gaps:
             groups_by_gap.setdefault(gap.code, []).append(group)
     unfenced = _list_unfenced_nodes(status)
     exposures: dict[str, _Exposure] = {}
     for gap in status.protection.gaps:
-        name = RISK_BY_GAP.get(gap.code, gap.code)
+        kind = _RISK_BY_GAP.get(gap.code) or _RiskKind(gap.code)
         nodes = _list_gap_nodes(gap, status)
-        groups = groups_by_gap.get(gap.code, [])
-        if name == UNFENCED_NODE:
+        targets = [_Target(group, kind.find_stake(group)) for group in groups_by_gap.get(gap.code, [])]
+        if kind.name == UNFENCED_NODE:
             unfenced = nodes or unfenced
-        elif first := exposures.get(name):  # several gaps can be one risk, which has one acceptance
-            exposures[name] = replace(
-                first, explanation=f"{first.explanation}; {gap.text}", groups=first.groups + groups
+        elif first := exposures.get(kind.name):  # several gaps can be one risk, which has one acceptance
+            exposures[kind.name] = replace(
+                first, explanation=f"{first.explanation}; {gap.text}", targets=first.targets + targets
             )
         else:
-            exposures[name] = _Exposure(name, gap.text, groups, nodes, gap.code)
+            exposures[kind.name] = _Exposure(kind.name, gap.text, targets, nodes, gap.code)
     yield from exposures.values()
     if unfenced:
         explanation = format_message("risk-explanation-unfenced-node", nodes=", ".join(unfenced))
-        yield _Exposure(UNFENCED_NODE, explanation, [group for group in status.groups if group.exclusive], unfenced)
-    if manual := [group for group in status.groups if group.takeover == "manual" and group.target_state == "started"]:
-        yield _Exposure(MANUAL_FAILOVER, format_message("risk-explanation-manual-failover"), manual)
+        presumed = {group.name for group in groups_by_gap.get("H1", [])}  # a pair takes these over without fencing
+        targets = [_Target(g, "data" if g.name in presumed else "availability") for g in services if g.exclusive]
+        yield _Exposure(UNFENCED_NODE, explanation, targets, unfenced)
+    if manual := [group for group in services if group.takeover == "manual" and group.target_state == "started"]:
+        targets = [_Target(group, "availability") for group in manual]
+        yield _Exposure(MANUAL_FAILOVER, format_message("risk-explanation-manual-failover"), targets)
 
 
 def _list_unfenced_nodes(status: ClusterStatus) -> list[str]:
@@ -196,16 +237,10 @@ def _build_risk(exposure: _Exposure, acceptance: RiskAcceptance | None, status: 
 
 
 def _describe_stake(exposure: _Exposure, status: ClusterStatus) -> str:
-    """Return what a risk endangers. If a group runs twice, it harms its data only if it is exclusive."""
-    prevents_failover = exposure.name in _AVAILABILITY_RISKS or exposure.gap == "pcmk-gap-no-device"
-    names_by_stake: dict[str, dict[str, None]] = {"data": {}, "address": {}, "availability": {}}
-    for group in exposure.groups:
-        stake = "availability"
-        if group.exclusive and not prevents_failover:
-            stake = "data"
-        elif list_addresses(group) and not prevents_failover:
-            stake = "address"
-        names_by_stake[stake][group.display_name] = None
+    """Return what a risk endangers, the worst first."""
+    names_by_stake: dict[_Stake, dict[str, None]] = {stake: {} for stake in get_args(_Stake)}
+    for target in exposure.targets:
+        names_by_stake[target.stake][target.group.display_name] = None
     text = format_message("risk-stake-separator").join(
         format_message(f"risk-stake-{stake}", groups=", ".join(names))
         for stake, names in names_by_stake.items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
@@ -12,6 +13,7 @@ from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
 from hbcore.config.edit import group_edit
 from hbcore.config.parsers import hbcore_yaml
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from tests.support.tui.memory_cluster import NODE1, NODE2, degraded_status, healthy_status
 
@@ -37,6 +39,33 @@ def with_gap(status: ClusterStatus, code: str, **args: str) -> ClusterStatus:
 
 def fence_only(status: ClusterStatus, node: str) -> ClusterStatus:
     return replace(status, fence_devices=[FenceDeviceStatus(node=node, agent="fence_apc", checked_at=status.at)])
+
+
+def with_one_group(*, exclusive: bool) -> ClusterStatus:
+    status = healthy_status()
+    return replace(status, groups=[replace(status.groups[0], title="web", exclusive=exclusive)])
+
+
+@pytest.mark.parametrize(
+    ("gap", "exclusive", "stake"),
+    [
+        ("H5", True, "data"),
+        ("H5", False, "address"),
+        ("no-status", True, "data"),  # a second copy would go unnoticed
+        ("no-status", False, "availability"),
+        ("no-process", True, "availability"),
+    ],
+)
+def test_risk_names_the_worst_that_it_can_do_to_a_group(gap: str, exclusive: bool, stake: str) -> None:
+    (risk,) = list_risks(with_gap(with_one_group(exclusive=exclusive), gap))
+    assert risk.endangers == format_message(f"risk-stake-{stake}", groups="web")
+
+
+@pytest.mark.parametrize(("gap", "stake"), [("H1", "data"), ("H5", "availability")])
+def test_node_without_a_fence_device_endangers_data_if_a_pair_takes_over_regardless(gap: str, stake: str) -> None:
+    *_, risk = list_risks(fence_only(with_gap(with_one_group(exclusive=True), gap), NODE1))
+    assert risk.name == "unfenced-node"
+    assert format_message(f"risk-stake-{stake}", groups="web") in risk.endangers
 
 
 def test_acceptance_does_not_cover_a_later_exclusive_group() -> None:
