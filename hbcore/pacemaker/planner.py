@@ -736,11 +736,29 @@ async def _plan_node_loss(lost: Sequence[str], now: Observation) -> ActionPlan:
     result, actions = await _simulate_node_failure(*lost, has_quorum=quorum.is_kept)
     if actions is None or result.exit_code:
         return replace(plan, refusal=describe_refusal(result))
-    for node in lost if status.protection.level != "none" and quorum.is_kept else ():
-        if not await _list_usable_devices(node, now):
-            return replace(plan, warnings=[quorum.message, make_message("pcmk-no-device", node=node)])
-    effects = actions_to_effects(actions, map_resources_to_groups(status))
-    return replace(plan, effects=list(effects), warnings=[quorum.message])
+    interrupted = [group for group in status.groups if _is_interrupted(group, lost)]
+    needs_fencing = now.snapshot.get_fencing_enabled() != "false" and quorum.is_kept
+    for node in lost if needs_fencing else ():
+        if not await _list_usable_devices(node, now):  # the scheduler assumes that fencing succeeds
+            reason = make_message("why-waits-for-fencing", previous_owner=node)
+            waits = [PlannedEffect(kind="blocked", subject=g.name, node=g.node, message=reason) for g in interrupted]
+            return replace(plan, effects=waits, warnings=[quorum.message, make_message("pcmk-no-device", node=node)])
+    # A group moves as a whole even though its disabled members do not.
+    members = {get_resource_id(item): g.name for g in status.groups for item in g.resources if not item.disabled}
+    effects = list(actions_to_effects(actions, members))
+    recovered = {effect.subject for effect in effects}
+    for group in interrupted:
+        if group.name not in recovered:  # the scheduler has no action for an unmanaged group
+            demotion = make_message("pcmk-effect-demote") if group.primaries else None
+            effects.append(PlannedEffect(kind="stop", subject=group.name, node=group.node, message=demotion))
+    return replace(plan, effects=effects, warnings=[quorum.message])
+
+
+def _is_interrupted(group: GroupStatus, lost: Sequence[str]) -> bool:
+    """True if a service, other than a fence device, would lose a primary or all of its instances with these nodes."""
+    if group.kind == "fencing" or not group.nodes:
+        return False
+    return all(node in lost for node in group.nodes) or any(node in lost for node in group.primaries)
 
 
 async def list_fence_devices(node: str) -> list[str]:

@@ -10,17 +10,20 @@ import pytest
 
 from hbcore.admin.dispatch import AdminContext, apply_change, preview_change
 from hbcore.api.analysis.incidents import list_incidents
+from hbcore.api.analysis.risks import list_risks
 from hbcore.api.requests.resource import DisableResource, EnableResource
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.base import ActorInfo
 from hbcore.api.undo_id import UndoRecord, encode_record
 from hbcore.cli.render import Colorizer
 from hbcore.cli.status_text import format_status
+from hbcore.messages import format_message
 from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange
 from hbcore.pacemaker import planner, snapshot, undo
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.status import Observation
 from hbtui.views import detail
+from hbtui.views.forecast import Forecast
 from hbtui.views.glyphs import UNICODE
 from hbtui.views.overview import GroupTable
 from hbtui.views.rows import ViewContext
@@ -308,6 +311,65 @@ def test_node_loss_in_a_two_node_cluster_fails_over(c: SteppedCluster) -> None:
     plan = c.plan(Action(verb="if-off", node="a"))
     assert [warning.code for warning in plan.warnings] == ["pcmk-quorum-kept"]
     assert [(effect.kind, effect.node) for effect in plan.effects] == [("start", "b")]
+
+
+# -- The forecast of a node's failure ----------------------------------------------------------------------------------
+
+FENCE_DEVICE = '<primitive id="power" class="stonith" type="fence_dummy"/>'
+ENABLE_FENCING = "crm_attribute --name stonith-enabled --update true"
+
+
+def forecast_app(c: SteppedCluster) -> list[str]:
+    """Return the kinds of the effects that the dashboard shows while the group "app" on node a is selected."""
+    forecast = Forecast("a", "app", c.plan(Action(verb="if-off", node="a")))
+    return [effect.kind for effect in forecast.list_effects(c.read_status())]
+
+
+@pytest.mark.parametrize("role", ["Started", "Stopped"])
+def test_group_waits_if_its_node_cannot_be_fenced(c: SteppedCluster, role: str) -> None:
+    c.start(APP + FENCE_DEVICE, PREFERS_A)
+    c.run(ENABLE_FENCING)
+    assert forecast_app(c) == ["move"]
+    c.run(f"crm_resource --resource power --meta --set-parameter target-role --parameter-value {role}")
+    c.transition()
+    c.replace_tool("stonith_admin", "")
+    assert forecast_app(c) == ["blocked"]
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "crm_attribute --name maintenance-mode --update true",
+        "crm_attribute --node a --name maintenance --update true",
+        "crm_resource --resource app --meta --set-parameter is-managed --parameter-value false",
+    ],
+)
+def test_unmanaged_group_stops_with_its_node(c: SteppedCluster, command: str) -> None:
+    c.start(APP + FENCE_DEVICE, PREFERS_A)
+    c.run(ENABLE_FENCING)
+    c.run(command)
+    assert forecast_app(c) == ["stop"]
+
+
+def test_unmanaged_clone_loses_its_primary_with_its_node(c: SteppedCluster) -> None:
+    c.start(DB)
+    c.run("crm_attribute --name maintenance-mode --update true")
+    for node, kinds in (("a", ["stop"]), ("b", [])):
+        forecast = Forecast(node, plan=c.plan(Action(verb="if-off", node=node)))
+        assert [effect.kind for effect in forecast.list_effects(c.read_status())] == kinds
+
+
+def test_group_with_a_disabled_member_fails_over_under_its_own_name(c: SteppedCluster) -> None:
+    c.start(APP, PREFERS_A)
+    c.run("crm_resource --resource web --meta --set-parameter target-role --parameter-value Stopped")
+    c.transition()
+    assert forecast_app(c) == ["start"]
+
+
+def test_disabled_fencing_endangers_the_data_of_every_group_but_the_fence_devices(c: SteppedCluster) -> None:
+    c.start(APP + FENCE_DEVICE, PREFERS_A)
+    (risk,) = list_risks(c.read_status())
+    assert (risk.name, risk.endangers) == ("fencing-disabled", format_message("risk-stake-data", groups="app"))
 
 
 # -- Undo --------------------------------------------------------------------------------------------------------------
