@@ -94,11 +94,13 @@ def _build_option_fields(option: GroupOption, draft: GroupDraft) -> list[FormFie
         if not option.needs or values[option.name]:  # one that is set must stay visible, so that it can be removed
             return True
         kinds = {resource.kind for resource in draft.resources}
+        mounts_device = any(resource.mounts_device for resource in draft.resources)
         if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
-            return "address" in kinds and kinds.isdisjoint(("disk", "drbd")) and values.get("exclusive") != "true"
+            by_default = "true" if mounts_device or "drbd" in kinds else "false"
+            return "address" in kinds and (values.get("exclusive") or by_default) == "false"
         if option.needs == "storage":
             return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
-        return ("disk" if option.needs == "filesystem" else "drbd") in kinds
+        return mounts_device if option.needs == "filesystem" else "drbd" in kinds
 
     label = format_message(option.label_code)
     text = format_message(option.help_code)

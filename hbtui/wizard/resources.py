@@ -6,6 +6,7 @@ have not been edited is kept verbatim, and one that fits no specific kind is edi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address
@@ -83,6 +84,12 @@ class WizardResource:
     def program(self) -> str:
         """The agent, script or unit that runs it; for a bare address, that address."""
         return self.spec.partition("::")[0]
+
+    @property
+    def mounts_device(self) -> bool:
+        """True for a file system, in either spelling, unless its device is SERVER:/PATH or //SERVER/PATH."""
+        is_filesystem = self.program.rpartition(":")[2] == DISK_AGENT
+        return is_filesystem and not re.match(r"//|[^/].*:/", self.arguments.get("device", ""))
 
     @property
     def may_be_storage(self) -> bool:

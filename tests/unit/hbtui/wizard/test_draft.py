@@ -13,7 +13,7 @@ from hbcore.api.schema.inventory import GroupConfigInfo, NodeInventory, Resource
 from hbcore.api.schema.replication import ConfigFinding
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.draft import GroupDraft
-from hbtui.wizard.fields import build_resource_fields, find_errors
+from hbtui.wizard.fields import build_policy_fields, build_resource_fields, find_errors
 from hbtui.wizard.findings import assign_findings
 from hbtui.wizard.resources import ADDRESS_KEY, SERVICE_KEY, Problems, load_resource, parse_spec
 from hbtui.wizard.templates import TEMPLATES, build_part
@@ -316,3 +316,20 @@ def test_new_disk_goes_before_the_services() -> None:
     assert draft.add_resource(build_part("disk")) == 1
     draft.resources.append(build_part("disk"))
     assert draft.add_resource(build_part("disk")) == 2
+
+
+@pytest.mark.parametrize(
+    ("spec", "option", "applies"),
+    [
+        ("Filesystem::files:/export::/srv::nfs", "guard", True),  # a share does not make its group exclusive
+        ("Filesystem:://files/export::/srv::cifs", "guard", True),
+        ("Filesystem::/dev/sdb1::/srv::ext4", "guard", False),
+        ("Filesystem::/dev/sdb1::/srv::ext4", "disk-claim", True),
+        ("ocf:heartbeat:Filesystem::device=/dev/sdb1::directory=/srv::fstype=ext4", "disk-claim", True),
+        ("systemd:nginx", "disk-claim", False),
+    ],
+)
+def test_option_is_shown_if_it_applies_to_the_group(spec: str, option: str, applies: bool) -> None:
+    draft = GroupDraft(resources=[parse_spec("10.0.0.5"), parse_spec(spec)])
+    (field,) = (field for field in build_policy_fields(draft, [], lambda _: True) if field.key == option)
+    assert field.visible_if is not None and field.visible_if({option: ""}) == applies
