@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from hbcore.api.client.public import ControlError, build_timelines, collect_history, find_outages
+from hbcore.api.client.public import ControlError, build_timelines, collect_history, find_outages, find_serving_groups
 from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.status import ClusterStatus
 from hbtui.state.model import AppModel
@@ -127,7 +127,7 @@ class Outlook:
             return None
         target = model.source.target
         if not model.stale:
-            premise = target, [group.is_up for group in status.groups]
+            premise = target, find_serving_groups(status)
             self._past.renew(premise, model.clock(), lambda: self._fetch_past(target, status))
         return self._past.value or RecentPast(status.at)
 

@@ -15,6 +15,7 @@ from msgspec import Struct
 from hbcore.api.analysis.outages import Outage
 from hbcore.api.analysis.status_delta import replay_records
 from hbcore.api.schema.events import HistorySegment
+from hbcore.api.schema.status import ClusterStatus
 
 Availability = Literal["up", "planned", "failure", "unknown"]
 
@@ -76,6 +77,12 @@ def build_timelines(
     return {group: Timeline(_merge(up.get(group, [])), down.get(group, [])) for group in up.keys() | down.keys()}
 
 
+def find_serving_groups(status: ClusterStatus) -> set[str]:
+    """Return the IDs of the groups that are up. One that keeps running with a failed health check may not be."""
+    failing = {alarm.subject for alarm in status.alarms if alarm.code == "alarm-check-active"}
+    return {group.name for group in status.groups if group.is_up and group.name not in failing}
+
+
 def _find_up_periods(segment: HistorySegment) -> Iterator[tuple[str, Period]]:
     """Yield when each group was up. Nothing is known after the last record of a segment that is no longer open."""
     up_since: dict[str, float] = {}
@@ -86,7 +93,7 @@ def _find_up_periods(segment: HistorySegment) -> Iterator[tuple[str, Period]]:
         last_at = max(last_at, record.at)
         if record.event is not None or status is None:
             continue
-        serving = {group.name for group in status.groups if group.is_up}
+        serving = find_serving_groups(status)
         for group in up_since.keys() - serving:
             yield group, Period(up_since.pop(group), record.at)
         for group in serving:

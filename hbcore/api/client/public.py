@@ -44,7 +44,7 @@ from hbcore.api.analysis.summary import (
     list_addresses,
     list_links,
 )
-from hbcore.api.analysis.timeline import Availability, Period, Timeline, build_timelines
+from hbcore.api.analysis.timeline import Availability, Period, Timeline, build_timelines, find_serving_groups
 from hbcore.api.client.changes import apply_and_follow, build_apply_params
 from hbcore.api.client.connection import (
     RELOAD_TIMEOUT_S,
@@ -145,6 +145,7 @@ __all__ = [
     "find_outages",
     "find_partitions",
     "find_secrets",
+    "find_serving_groups",
     "find_worst_replica",
     "forget_last_command",
     "format_acknowledgment",

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import math
 import os
+import time
 from collections.abc import Iterator
 
 import msgspec
 import pytest
 
 from hbcore.api.analysis.risks import list_risks
+from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_timelines
+from hbcore.api.client.public import collect_history, connect
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.demo.software import AGENTS, BOOT_SERVICE, SERVICES
 from hbtui.demo_tour import SHIPPED_GROUP_COUNT
@@ -84,6 +88,29 @@ def test_status_after_a_power_loss_fits_a_small_terminal() -> None:
         lines = cluster.hbctl("node2", "status").out.splitlines()
         rows = sum(max(1, math.ceil(len(line) / 80)) for line in lines)
         assert SHIPPED_GROUP_COUNT < rows < 24, "the prompt needs the last row"
+
+
+@pytest.mark.slow
+def test_timeline_does_not_show_a_group_as_up_while_its_check_fails_on_all_nodes() -> None:
+    async def read_timelines(since: float) -> dict[str, Timeline]:
+        async with connect(cluster.socket("node1")) as client:
+            status = await client.get_status()
+            history = await collect_history(client, status, since, status.at)
+        timelines = build_timelines(history.segments, [], history.clock_offsets_s)
+        return {status.display_names[group]: timeline for group, timeline in timelines.items()}
+
+    def has_alarm(node: str) -> bool:
+        return any(alarm["code"] == "alarm-check-active" for alarm in cluster.status(node)["alarms"])
+
+    nodes = ("node1", "node2", "node3")
+    with running_demo(*nodes) as cluster:
+        for node in nodes:
+            assert cluster.run(node, "/etc/init.d/haproxy", "stop").code == 0
+        until(lambda: all(map(has_alarm, nodes)), WAIT_S, interval=0.5)
+        since = time.time() + 2 * MAX_GAP_S
+        time.sleep(3 * MAX_GAP_S)
+        timelines = asyncio.run(read_timelines(since))
+        assert [timelines[group].classify(Period(since, since + 1)) for group in ("web", "proxy")] == ["up", "unknown"]
 
 
 @pytest.mark.slow
