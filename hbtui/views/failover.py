@@ -10,6 +10,7 @@ from hbcore.api.schema.status import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.views import formatting
+from hbtui.views.formatting import format_groups
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell, ViewContext, shorten_names
 
@@ -35,9 +36,7 @@ def _format_downtime(failovers: Sequence[Outage]) -> str:
 
 
 def _format_groups(failovers: Sequence[Outage]) -> str:
-    if len(failovers) > MAX_LISTED_GROUPS:
-        return format_message("tui-failover-groups", count=len(failovers))
-    return ", ".join(failover.title for failover in failovers)
+    return format_groups([failover.title for failover in failovers], MAX_LISTED_GROUPS)
 
 
 def _format_route(failovers: Sequence[Outage], glyphs: Glyphs) -> str:

@@ -6,8 +6,6 @@ line, and the worst fate comes first.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from msgspec import Struct
 from rich.cells import cell_len
 
@@ -18,6 +16,7 @@ from hbcore.messages import format_message
 from hbcore.messages.short_names import shorten_node_names
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_date
+from hbtui.views.formatting import format_groups
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.header import MIN_GAP_WIDTH, justify, line_width, truncate
 from hbtui.views.preview import omit_instance_stops
@@ -82,10 +81,11 @@ def render_forecast(
         fate = _describe_fate(effect, status, glyphs)
         names_by_fate.setdefault(fate, []).append(effect.display_subject(status.display_names))
     fates = sorted(names_by_fate)
-    shown = {fate: _join_names(names_by_fate[fate]) for fate in fates[: height - 1]}
+    name_room = width // 3
+    shown = {fate: format_groups(names_by_fate[fate], MAX_LISTED_GROUPS, name_room) for fate in fates[: height - 1]}
     if omitted := sum(len(names_by_fate[fate]) for fate in fates[height - 1 :]):
         keys = ((f"{format_message('tui-alarms-more', count=omitted)} ", "muted"), *keys)
-    lines = _render_fates(shown, glyphs, width)
+    lines = _render_fates(shown, glyphs, width, name_room)
     if forecast.plan is not None and not fates:
         refusal = forecast.plan.refusal
         text = format_message("tui-whatif-nothing") if refusal is None else refusal.text
@@ -126,15 +126,9 @@ def _describe_fate(effect: PlannedEffect, status: ClusterStatus, glyphs: Glyphs)
     return _Fate(2, outcome, detail, (format_message("tui-forecast-ran", date=format_date(record.at)), "ok"))
 
 
-def _join_names(names: Sequence[str]) -> str:
-    if len(names) > MAX_LISTED_GROUPS:
-        return format_message("tui-failover-groups", count=len(names))
-    return ", ".join(names)
-
-
-def _render_fates(names: dict[_Fate, str], glyphs: Glyphs, width: int) -> list[Cell]:
+def _render_fates(names: dict[_Fate, str], glyphs: Glyphs, width: int, name_room: int) -> list[Cell]:
     """Return a line for each fate and its groups, with aligned columns."""
-    name_width = min(width // 3, max(map(cell_len, names.values()), default=0))
+    name_width = min(name_room, max(map(cell_len, names.values()), default=0))
     outcome_width = max((cell_len(fate.outcome[0]) for fate in names), default=0)
     detail_width = max((cell_len(fate.detail) for fate in names if fate.proof[0]), default=0)
     lines: list[Cell] = []

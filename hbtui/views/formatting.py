@@ -5,6 +5,11 @@ The formatting functions never raise for a finite number.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from rich.cells import cell_len
+
+from hbcore.messages import format_message
 from hbcore.messages.short_names import build_short_names as build_short_names  # re-exported for the views
 from hbcore.messages.short_names import shorten_node_names as shorten_node_names
 
@@ -53,6 +58,15 @@ def format_age(seconds: float) -> str:
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
     return f"{seconds:.0f} s" if seconds < 60 else format_duration(seconds)
+
+
+def format_groups(names: Sequence[str], max_count: int, max_width: int | None = None) -> str:
+    """List groups by name, or count them if there are more than `max_count` or several exceed `max_width` cells."""
+    text = ", ".join(names)
+    would_hide_one = len(names) > 1 and max_width is not None and cell_len(text) > max_width
+    if len(names) > max_count or would_hide_one:
+        return format_message("tui-failover-groups", count=len(names))
+    return text
 
 
 def split_names(text: str) -> list[str]:

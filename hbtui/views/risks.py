@@ -16,6 +16,7 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.views.detail import Lines, labeled_line
+from hbtui.views.formatting import format_groups
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Column, Row, cell
 from hbtui.views.wrap import wrap_runs
@@ -33,9 +34,7 @@ def render_protection(status: ClusterStatus, width: int) -> Lines:
     lines: Lines = []
     for level, names in names_by_level.items():
         if names:
-            groups = ", ".join(names)
-            if len(names) > MAX_LISTED_GROUPS:
-                groups = format_message("tui-failover-groups", count=len(names))
+            groups = format_groups(names, MAX_LISTED_GROUPS)
             meaning = format_message("tui-risk-level-meaning", text=format_message(f"level-{level}"))
             lines += wrap_runs(((" ", "text"), (groups, "strong"), (meaning, "muted")), width)
     return lines

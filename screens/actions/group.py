@@ -89,6 +89,11 @@ def require(test: GroupTest, code: str) -> Callable[[BaseApp], str | None]:
     return find_blocker
 
 
+def find_test_blocker(app: BaseApp) -> str | None:
+    find_blocker = require(lambda group: group.state == "started", "tui-blocked-not-running")
+    return app.model.find_admin_blocker() or find_blocker(app)
+
+
 def find_move_blocker(app: BaseApp) -> str | None:
     return require(lambda group: bool(app.model.list_destinations("group-move", group.name)), "tui-no-other-node")(app)
 
@@ -133,7 +138,7 @@ ACTIONS = (
              mutates=True, requires="group cleanup", footer=1, suggested=when(needs_cleanup)),
     UiAction("group.test", "T", "Test failover", lambda app: confirm_test(app, app.model.selected_group()),
              "Move the group to each node, and connect to it", "groups", GROUP, mutates=True, requires="group test",
-             blocker=require(lambda group: group.state == "started", "tui-blocked-not-running")),
+             blocker=find_test_blocker),
     UiAction("ui.output", "l", "Logs", open_output, "Script output, and the journal of systemd units", "groups",
              GROUP, footer=5),
     UiAction("group.standby", "s", "Standby its node", partial(confirm_on_node, "standby"),

@@ -67,6 +67,12 @@ def find_group_to_test(app: BaseApp) -> GroupStatus | None:
     return forecast.find_group_to_test(status) if forecast is not None and status is not None else None
 
 
+def find_test_blocker(app: BaseApp) -> str | None:
+    if reason := app.model.find_admin_blocker():
+        return reason
+    return None if find_group_to_test(app) else format_message("tui-blocked-nothing-to-test")
+
+
 ACTIONS = (
     UiAction("node.standby", "s", "Standby", partial(confirm_on_node, "standby"), "Move all groups off the node",
              "nodes", NODE, mutates=True, requires="standby", footer=1, when=partial(is_not_in_state, "standby")),
@@ -88,7 +94,7 @@ ACTIONS = (
              when=lambda app: app.model.selected_node() is not None),
     UiAction("node.test", "T", "Test failover", lambda app: confirm_test(app, find_group_to_test(app)),
              "Test the node's group that was tested least recently", "nodes", NODE, mutates=True, requires="group test",
-             blocker=lambda app: None if find_group_to_test(app) else format_message("tui-blocked-nothing-to-test")),
+             blocker=find_test_blocker),
     UiAction("cluster.maintenance", "", "Cluster maintenance", lambda app: app.confirm(Action(verb="maintenance-on")),
              "Leave all groups running, unmanaged", "cluster", mutates=True, requires="maintenance"),
     UiAction("cluster.maintenance_off", "", "End all maintenance",

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import time
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.requests.failover import RunFailoverTest
 from hbcore.api.schema.actions import ActionPlan, PlannedEffect
+from hbcore.api.schema.base import Role
 from hbcore.api.schema.events import HistoryRecord
 from hbcore.api.schema.status import Alarm, ClusterStatus, LastServed
+from hbcore.messages import format_message
 from hbtui.views.forecast import Forecast, render_forecast
 from hbtui.views.glyphs import ASCII, UNICODE
 from hbtui.views.timeline import STRIP_STYLES
@@ -59,6 +62,12 @@ def test_groups_with_the_same_fate_share_a_line() -> None:
     assert "old, new" in line
 
 
+def test_groups_whose_names_do_not_fit_are_counted() -> None:
+    names = ["customer-database-primary", "mail"]
+    _, line = render(Forecast(NODE1, plan=make_plan(*map(make_move, names))), build_status(), 4)
+    assert format_message("tui-failover-groups", count=2) in line
+
+
 def test_group_to_test_is_the_one_that_has_not_run_on_its_destination_for_longest() -> None:
     status = build_status()
     for names, expected in ((["new", "old", "never"], "never"), (["new", "old"], "old")):
@@ -87,6 +96,16 @@ async def test_one_key_previews_the_test_of_the_selected_nodes_untested_group() 
         await tui.until(lambda: "never" in get_header(tui))
         await tui.press("T")
         assert (await tui.wait_for_preview()).operation.command == RunFailoverTest(group="never")
+
+
+@pytest.mark.parametrize("role", ["viewer", "operator"])
+async def test_only_an_admin_is_offered_the_test(role: Role) -> None:
+    async with running_tui(NARROW, build_status(), role=role) as tui:
+        for row, action in ((f"node:{NODE1}", "node.test"), ("group:never", "group.test")):
+            await tui.select(row)
+            await tui.until(lambda: "never" in get_header(tui))
+            assert "never" not in tui.lines[2], "the title has the key and the group that it tests"
+            assert tui.app.get_action(action).find_blocker(tui.app) is not None
 
 
 async def test_strip_shows_no_unrecorded_hour_as_up() -> None:
