@@ -278,7 +278,8 @@ class Dashboard(Screen[None]):
         if self.view.ID == "overview" and self.view.selection == self.model.overview_selection:
             action, key = self._find_action("group.test" if predicted.group else "node.test")
             group = predicted.find_group_to_test(status)
-            if group is not None and action.is_offered(self.app) and action.find_blocker(self.app) is None:
+            may_test = self.model.read_only_reason() is None and self.model.find_admin_blocker() is None
+            if group is not None and may_test and self.model.source.supports(action.requires):
                 hints.append((key, format_message("tui-forecast-test", group=group.display_name)))
             hints.append((self._find_action("node.simulate_loss")[1], _("Details")))
         keys = headline.render_keys([hint for hint in hints if hint[0]], self.size.width // 4, self.model.glyphs)
