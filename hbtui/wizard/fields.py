@@ -93,15 +93,16 @@ def _is_option_visible(option: GroupOption, draft: GroupDraft, values: Mapping[s
     if values[option.name]:  # one that is set must stay visible, so that it can be removed
         return True
     kinds = {resource.kind for resource in draft.resources}
+    mounts_device = any(resource.mounts_device for resource in draft.resources)
     if option.needs == "drbd":
         return "drbd" in kinds
     if option.needs == "filesystem":
-        return "disk" in kinds
+        return mounts_device
     if option.needs == "storage":
         return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
     if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
-        is_exclusive = "disk" in kinds or "drbd" in kinds or values.get("exclusive") == "true"
-        return "address" in kinds and not is_exclusive
+        by_default = "true" if mounts_device or "drbd" in kinds else "false"
+        return "address" in kinds and (values.get("exclusive") or by_default) == "false"
     return True
 
 
