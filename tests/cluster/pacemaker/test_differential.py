@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
-from tests.support.cluster.harness import Cluster
 from tests.support.cluster.pacemaker import REQUIREMENTS
 from tests.tools.differential.cases import ALWAYS, Case, Event, EventKind, Fault, Operation, Result, State
 from tests.tools.differential.engine import SimulatedHbcored
@@ -33,20 +30,18 @@ CASES = {
     "stop-hangs": Case(faults=(STOP_HANGS,), events=(STANDBY,)),
     "stop-fails-without-fencing": Case(fencing=False, faults=(STOP_FAILS,), events=(STANDBY,)),
 }
+# The other cases run on hbcored. Each one reboots the nodes, so none runs on both managers.
+PACEMAKER_CASES = {"probe-hangs", "start-fails", "hard-error", "fatal-error", "stop-fails"}
 
 
-@pytest.fixture(scope="module", params=[RealPacemaker, RealHbcored])
-def manager(request: pytest.FixtureRequest) -> Iterator[tuple[type[RealSubject], Cluster]]:
-    with request.param.run_lab(Case().nodes) as lab:
-        yield request.param, lab
-
-
-@pytest.mark.parametrize("case", CASES.values(), ids=list(CASES))
-def test_real_cluster_acts_like_its_simulation(manager: tuple[type[RealSubject], Cluster], case: Case) -> None:
-    subject, lab = manager
+@pytest.mark.parametrize("name", CASES)
+def test_real_cluster_acts_like_its_simulation(name: str) -> None:
+    case = CASES[name]
+    subject: type[RealSubject] = RealPacemaker if name in PACEMAKER_CASES else RealHbcored
     if subject is RealPacemaker:
         expected = SimulatedPacemaker(case).run()
     else:
         expected = Reference(case).run()
         assert SimulatedHbcored(case).run() == expected
-    assert format_trace(subject(case, lab, expected).run()) == format_trace(expected)
+    with subject.run_lab(case.nodes) as lab:
+        assert format_trace(subject(case, lab, expected).run()) == format_trace(expected)

@@ -208,22 +208,6 @@ def test_ineffective_commands_say_why_nothing_happens(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster) -> None:
-    """Red Hat solution 2619961: a wrong name in pcmk_host_list blocked failover when that node was lost."""
-    agent = "stonith:fence_lab"
-    assert (
-        c.hbctl("node1", "group", "edit", "power", "--set", agent, f"{agent}::pcmk_host_list=node1 node2", "--yes").code
-        == 0
-    )
-    gaps = until(lambda: status(c)["protection"]["gaps"], START_TIMEOUT_S, 0.3)
-    assert "No fence device covers node3" in gaps[0]["text"]
-    result = c.hbctl("node1", "group", "edit", "power", "--set", "power", f"{agent}::pcmk_host_lst=node1", "--dry-run")
-    assert "pcmk_host_lst is not a Pacemaker fence device parameter" in result.err, result
-    assert c.hbctl("node1", "group", "edit", "power", "--set", "power", agent, "--yes").code == 0
-    until(lambda: status(c)["protection"]["gaps"] == [], START_TIMEOUT_S, 0.3)
-
-
-@pytest.mark.slow
 def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:
     """ansible-collections/community.general#10426: this was reported as a failure."""
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0

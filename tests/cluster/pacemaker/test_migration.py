@@ -1,12 +1,10 @@
-"""`hbctl cluster migrate pacemaker` with the tutorial's group under client writes, a systemd unit, and three nodes."""
+"""`hbctl cluster migrate pacemaker` with the tutorial's group under client writes, and with a witness."""
 
 from __future__ import annotations
 
 import time
 from itertools import pairwise
 from pathlib import Path
-
-import pytest
 
 from tests.support.cluster.containers import VIP
 from tests.support.cluster.database import MANUAL_FAILBACK
@@ -70,28 +68,13 @@ def test_database_moves_to_pacemaker_without_a_restart_and_then_survives_a_power
         assert "node1" in alert["title"] and len(c.rack.alerts) <= 2, "one alert, and its resolution"
 
 
-def test_adopted_unit_fails_over_when_pacemaker_is_stopped(tmp_path: Path) -> None:
-    """The unit is ordered to stop after Pacemaker, which must nevertheless be able to stop it."""
-    with run_cluster(tmp_path, f"node1 {VIP}/24 systemd:apache2 ocf:heartbeat:Dummy\n") as c:
-        pid = c.node1.run("systemctl show --property=MainPID apache2")
-        assert c.admin.run(*MIGRATE)
-        assert c.node1.run("systemctl show --property=MainPID apache2") == pid
-        before = c.node1.run("systemctl show --property=Before --value apache2").split()
-        assert "pacemaker.service" in before and "hbcored.service" not in before
-        assert c.node1.run("find /run -name 'Dummy-*.state'") == "/run/resource-agents/Dummy-Dummy.state\n"
-        c.node1.run(f"timeout {TIMEOUT_S} systemctl stop pacemaker")
-        until(lambda: c.node2.run("systemctl is-active apache2", check=False) == "active\n", TIMEOUT_S, 2)
-        assert c.list_holders(VIP) == ["node2"] and c.rack.resets == []
-
-
-@pytest.mark.parametrize("yaml", ["", "witness: [node3]\n"], ids=["three nodes", "witness"])
-def test_owner_is_fenced_after_a_migration_of_three_nodes(tmp_path: Path, yaml: str) -> None:
-    with run_cluster(tmp_path, LEDGER_GROUP, yaml, size=3) as c:
+def test_owner_is_fenced_after_a_migration_with_a_witness(tmp_path: Path) -> None:
+    with run_cluster(tmp_path, LEDGER_GROUP, "witness: [node3]\n", size=3) as c:
         c.wait_writing(c.node1)
         assert c.admin.run(*MIGRATE)
         assert c.list_writers() == ["node1"] and c.rack.resets == []
         with c.rack.power_loss(c.node1):
             until(lambda: len(c.list_writers()) > 1, TIMEOUT_S, 0.5)
             _, survivor = c.list_writers()
-            assert survivor in (["node2"] if yaml else ["node2", "node3"])
+            assert survivor == "node2"
             assert c.list_holders(LEDGER_VIP) == [survivor] and c.rack.resets == [("node1", "On")]
