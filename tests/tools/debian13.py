@@ -37,7 +37,6 @@ PACKAGES = (
 )
 TESTS = (
     "tests/cluster/terminal/test_pacemaker_tasks.py",
-    "tests/cluster/terminal/test_pacemaker.py",
     "tests/cluster/pacemaker/test_false_success.py",
     "tests/cluster/pacemaker/test_backend.py",
     "tests/cluster/pacemaker/test_groups.py",

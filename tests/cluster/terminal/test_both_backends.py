@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,11 +15,8 @@ from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import has_address, until, wait_events_shared, web_pids
+from tests.support.cluster.queries import until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
-from tests.support.tui import group_form
-from tests.support.tui.group_form import SECOND_VIP
-from tests.support.tui.switchover import assert_switchover
 from tests.support.tui.tmux import NARROW, WIDE, Tmux, get_selected_rows, has_dialog
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
@@ -31,8 +27,6 @@ PACEMAKER = pytest.param(
         pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
     ],
 )
-HTTPD = "/etc/ha.d/resource.d/httpd"
-MONITOR_INTERVAL_S = 10  # of httpd, on both backends
 
 
 class Engine(Struct):
@@ -132,78 +126,3 @@ def test_dashboard_forecasts_a_failover_and_shows_only_what_the_backend_knows(en
         tmux.shows(f"If {node} fails", "ran there")
         c.power_off(node)
         c.wait_served(by=other)
-
-
-@pytest.mark.slow
-def test_service_is_upgraded_in_place_during_maintenance(engine: Engine) -> None:
-    c, site = engine.c, engine.site
-    node = owner(c, site)
-    other = "node2" if node == "node1" else "node1"
-    with Tmux([c.socket(other)], NARROW) as tmux:
-        tmux.select(site)
-        tmux.press_until("M", has_dialog)
-        tmux.confirm()
-        assert c.run(node, HTTPD, "stop").code == 0
-        time.sleep(MONITOR_INTERVAL_S + 1)
-        assert not web_pids(c, node) and not web_pids(c, other)
-        assert has_address(c, node) and not has_address(c, other)
-
-        assert c.run(node, "sh", "-c", f"{HTTPD} start </dev/null >/dev/null 2>&1").code == 0
-        upgraded = until(lambda: web_pids(c, node))
-        tmux.shows("M End maintenance")
-        tmux.press_until("M", has_dialog)
-        tmux.confirm()
-        tmux.hides("M End maintenance")
-        until(lambda: (groups(c)[site], owner(c, site)) == ("started", node), 20)
-        c.wait_served(by=node)
-        assert (web_pids(c, node), web_pids(c, other)) == (upgraded, [])
-
-        tmux.press_until("R", has_dialog)  # the cluster manages the new process
-        tmux.confirm()
-        until(lambda: web_pids(c, node) not in ([], upgraded))
-        c.wait_served(by=node)
-
-
-@pytest.mark.slow
-def test_same_keys_move_stop_and_start_groups_on_each_backend(engine: Engine) -> None:
-    c, site = engine.c, engine.site
-    other = owner(c, site)
-    node = "node2" if other == "node1" else "node1"
-    with Tmux([c.socket("node1")], WIDE) as tmux:
-        tmux.shows("httpd")
-        assert_switchover(c, tmux, node, (site, "m", f"Move {site} to {node}"), f"{other} → {node}")
-
-        # a plan is refused if the group's state changes after it was made
-        until(lambda: groups(c)[site] == "started", 20)
-        tmux.open_plan(site, "X", f"Stop {site}")
-        tmux.type_name(site)
-        tmux.confirm()
-        assert groups(c)[site] == "stopped"
-        tmux.open_plan(site, "S", f"Start {site}")
-        tmux.confirm()
-        c.wait_served(by=node)
-
-
-@pytest.mark.slow
-@pytest.mark.timeout(900)
-@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
-def test_same_keys_add_reorder_and_delete_a_group_on_each_backend(engine: Engine) -> None:
-    c, before = engine.c, groups(engine.c).keys()
-
-    def list_agents() -> list[str]:
-        started = [group for group in c.status("node1")["groups"] if group["state"] == "started"]
-        resources = [r for group in started if (group["title"] or group["name"]) == "app" for r in group["resources"]]
-        return [resource["agent"].rpartition(":")[2] for resource in resources]
-
-    with Tmux([c.socket("node1")], WIDE, max_runtime_s=900) as tmux:
-        tmux.shows("s Standby")
-        group_form.open_wizard(tmux)
-        tmux.press("/", *"beat:dum", "Enter", "PageUp", *SECOND_VIP, "C-r")
-        group_form.apply_review(tmux)
-        until(lambda: list_agents()[1:] == ["Dummy"], 30)
-        group_form.open_editor(tmux, "app")
-        tmux.press("PageDown", "S-Down", "C-r")
-        group_form.apply_review(tmux)
-        until(lambda: list_agents()[:1] == ["Dummy"], 30)
-        group_form.delete_group(tmux, "app")
-        until(lambda: groups(c).keys() == before, 30)

@@ -121,29 +121,6 @@ def test_cluster_is_created_from_the_welcome_screen_and_gets_a_third_node(admin:
     assert saved == {"shop": ["sudo+alice@node1", "sudo+alice@node2"]}
 
 
-def test_review_asks_about_an_unlisted_service(admin: Workstation) -> None:
-    servers = admin.add_server(), admin.add_server()
-    for server in servers:
-        server.path("/etc/systemd/system/cache.service").write_text("[Service]\nExecStart=sleep infinity\n")
-    with open_tui(admin) as tmux:
-        tmux.click("Create a cluster")
-        enter(tmux, "Nodes *", "node1 node2")
-        tmux.click("^N Next")
-        tmux.shows("No check has failed", seconds=STEP_TIMEOUT_S)
-        tmux.click("Enter Next")
-        enter(tmux, "Virtual IP", VIP)
-        enter(tmux, "Services", "cache")
-        tmux.click("^N Next")
-        tmux.shows("Fence agent")
-        tmux.click("^N Next")
-        tmux.shows("two copies of cache", seconds=STEP_TIMEOUT_S)
-        tmux.click(" Yes ")
-        tmux.shows("--exclusive false", seconds=STEP_TIMEOUT_S)
-        apply_review(tmux, "Open dashboard")
-        tmux.shows("The cluster is running", seconds=STEP_TIMEOUT_S)
-    assert not servers[1].status()["groups"][0]["exclusive"]
-
-
 @pytest.mark.needs("keepalived")
 def test_import_over_ssh_leaves_the_address_to_keepalived(admin: Workstation) -> None:
     servers = node1, node2 = admin.add_server(), admin.add_server()

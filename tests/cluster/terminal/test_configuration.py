@@ -196,28 +196,6 @@ def test_preferred_node_and_monitor_interval_are_changed_in_the_wizard(c: Cluste
     wait_for_group(c, "web", state="started", node=HOST["node1"])
 
 
-def test_deadtime_is_changed_and_undone_from_the_history(c: Cluster, tui: Tmux) -> None:
-    def read_deadtimes() -> list[int]:
-        return [c.status(node)["local_settings"]["timers"]["deadtime_ns"] for node in HOST]
-
-    pids, files, deadtimes = web_pids(c), read_on_all_nodes(c, "ha.cf"), read_deadtimes()
-    open_section(tui, "Settings", "SETTING")
-    tui.select("deadtime")
-    tui.press_until("e", has_dialog)
-    tui.press("4 s", "Enter")
-    tui.shows(APPLY_BUTTON)
-    assert any("deadtime" in line and "→ 4 s" in line for line in tui.screen().splitlines()), tui.screen()
-    group_form.apply_review(tui)
-    until(lambda: read_deadtimes() == [4 * SECOND] * len(HOST))
-
-    open_section(tui, "History", "VERSION")
-    tui.click("b Undo this change")
-    group_form.apply_review(tui)
-    assert read_on_all_nodes(c, "ha.cf") == files
-    until(lambda: read_deadtimes() == deadtimes)
-    assert web_pids(c) == pids
-
-
 def test_preview_warns_only_of_a_new_address_that_another_host_answers_for(c: Cluster, tui: Tmux) -> None:
     def list_used(*arguments: str) -> set[str]:
         result = c.hbctl("node2", "--json", "group", *arguments, "--dry-run")

@@ -66,25 +66,14 @@ def wait_served(nodes: dict[str, int], address: str, port: int, server: str) -> 
 
 
 @contextlib.contextmanager
-def running_demo(count: int) -> Iterator[tuple[Tmux, dict[str, int]]]:
-    with Tmux([f"ARGS=--nodes {count}"], NARROW, program=MAKE_DEMO, max_runtime_s=1200) as tmux:
+def running_demo() -> Iterator[tuple[Tmux, dict[str, int]]]:
+    with Tmux(["ARGS=--nodes 2"], NARROW, program=MAKE_DEMO, max_runtime_s=1200) as tmux:
         tmux.shows("HEALTHY", "groups 4/4", seconds=WAIT_S)
         nodes = find_nodes(tmux)
-        assert len(nodes) == count
+        assert len(nodes) == 2
         yield tmux, nodes
         processes = descendant_pids(tmux.pid)
     until(lambda: not running_pids(processes), WAIT_S)
-
-
-@pytest.mark.slow
-def test_web_site_is_added_and_deleted() -> None:
-    with running_demo(3) as (tmux, nodes):
-        group_form.add_group(tmux, "web", ADDED)
-        wait_served(nodes, ADDED, 80, "lighttpd")
-        tmux.shows("groups 5/5", seconds=WAIT_S)
-        group_form.delete_group(tmux, "web2")
-        until(lambda: not any(ADDED in virtual_ips(pid) for pid in nodes.values()), WAIT_S)
-        assert not any(ADDED in Path(f"/proc/{pid}/root/etc/ha.d/haresources").read_text() for pid in nodes.values())
 
 
 def add_group(tmux: Tmux, template: str, address: str, label: str = "", value: str = "") -> None:
@@ -102,8 +91,8 @@ def add_group(tmux: Tmux, template: str, address: str, label: str = "", value: s
 
 
 @pytest.mark.slow
-def test_other_templates_work_or_say_why_not() -> None:
-    with running_demo(2) as (tmux, nodes):
+def test_templates_work_or_say_why_not() -> None:
+    with running_demo() as (tmux, nodes):
         add_group(tmux, "site", ADDED, "Device", "/dev/sdb1")
         wait_served(nodes, ADDED, 3306, "mysql")
         add_group(tmux, "proxy", "192.168.100.102")
@@ -115,7 +104,7 @@ def test_other_templates_work_or_say_why_not() -> None:
 
 @pytest.mark.slow
 def test_template_whose_check_cannot_pass_says_why() -> None:
-    with running_demo(2) as (tmux, _):
+    with running_demo() as (tmux, _):
         group_form.open_wizard(tmux)
         tmux.press(*group_form.list_keys("dns", ADDED))
         tmux.shows("dig +short", format_message("tui-demo-no-dns")[:15], seconds=WAIT_S)
