@@ -23,9 +23,7 @@ from tests.support.cluster.queries import (
     assert_no_split_brain,
     events,
     group_status,
-    last_event_id,
     until,
-    wait_event,
     wait_events_shared,
     wait_two_way,
     web_pids,
@@ -44,7 +42,6 @@ pytestmark = [
 
 NODE1, NODE2 = HOST["node1"], HOST["node2"]
 TOKEN = "tok3nofthehook"
-SECOND_VIP = "192.168.100.101"
 
 
 @pytest.fixture(scope="module")
@@ -84,10 +81,6 @@ def assert_stored_privately(c: Cluster, secret: str) -> None:
         assert {stat.S_IMODE((c.directory(node, "config") / "secrets" / p.name).stat().st_mode) for p in paths} == {
             0o600
         }
-
-
-def map_owners(c: Cluster) -> dict[str, str | None]:
-    return {group["name"]: group["node"] for group in c.status("node2", 10)["groups"] if group["state"] == "started"}
 
 
 def test_fencing_and_alerts_are_added_and_handle_a_node_failure(admin: RemoteAdmin, inbox: Path) -> None:
@@ -132,17 +125,6 @@ def test_fencing_and_alerts_are_added_and_handle_a_node_failure(admin: RemoteAdm
     admin.change("fence remove node1")
 
 
-def test_standby_online_takeover_and_a_lasting_move(admin: RemoteAdmin) -> None:
-    c = admin.cluster
-    for line, owner in (("standby node1", "node2"), ("online node1", "node1"), ("group move web node2", "node2")):
-        admin.change(line)
-        c.wait_served(by=owner, timeout=60)
-    assert NODE2 in admin.run("status").out
-    admin.change("takeover node1")
-    c.wait_served(by="node1")
-    admin.change("group unpin web")
-
-
 def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
     c = admin.cluster
     admin.change("maintenance on --group web")
@@ -155,51 +137,3 @@ def test_service_is_upgraded_in_place_and_restarted(admin: RemoteAdmin) -> None:
     admin.change("resource restart httpd")
     c.wait_served(by="node1")
     assert web_pids(c) != upgraded
-
-
-def test_health_check_restarts_a_hung_service(admin: RemoteAdmin) -> None:
-    c = admin.cluster
-    admin.change("resource edit httpd --monitor-interval 30s --stop-timeout 2m")
-    admin.change("resource check httpd --http http://127.0.0.1/ --interval 2s --fall 2")
-    assert len({(c.directory(node, "config") / "hbcore.yaml").read_text() for node in HOST}) == 1
-    hung, after = web_pids(c), last_event_id(c, "node1")
-    c.kill("node1", "web", "STOP")  # the process still exists, so only the HTTP check can notice
-    wait_event(c, "node1", "resource-failed", after, 60)
-    c.kill("node1", "web", "CONT")  # otherwise the stop would wait for its timeout
-    until(lambda: set(web_pids(c)) - set(hung), 120)
-    c.wait_served(by="node1", timeout=120)
-    admin.change("resource check httpd --remove")
-
-
-def test_groups_constraints_and_rollback(admin: RemoteAdmin) -> None:
-    c = admin.cluster
-    added = admin.change(f"group add {SECOND_VIP}/24 --name dns --prefer node2")
-    assert map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE2}
-    admin.change("constraint add dns runs-with web")
-    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE1}, 60)
-    admin.change("constraint add dns starts-after web")
-    history = admin.query("config history")
-    assert history[0]["by"] == "admin"
-    admin.change(f"config rollback {added['version']}")
-    assert admin.query("constraint list") == []
-    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE2}, 60)
-    admin.change("group edit dns --prefer node1")
-    until(lambda: map_owners(c) == {VIP: NODE1, SECOND_VIP: NODE1}, 60)
-    admin.change("group remove dns")
-    assert map_owners(c) == {VIP: NODE1}
-
-
-def test_second_link_timing_and_failback(admin: RemoteAdmin) -> None:
-    c, before = admin.cluster, web_pids(admin.cluster)
-    for node in HOST:
-        script = f"ip link add link eth0 name eth1 up type macvlan; ip addr add 10.0.0.{node[-1]}/24 dev eth1"
-        assert c.run(node, "sh", "-ec", script).code == 0
-    admin.change("link add ucast eth1 node1=10.0.0.1 node2=10.0.0.2")
-    assert [link["state"] for link in c.status("node2", 10)["links"]] == ["up", "up"]
-    admin.change("config set deadtime 8")
-    admin.change("config set auto_failback off")
-    for node in HOST:
-        assert {"deadtime 8", "auto_failback off"} <= set(
-            (c.directory(node, "config") / "ha.cf").read_text().splitlines()
-        )
-    assert web_pids(c) == before

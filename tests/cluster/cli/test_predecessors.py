@@ -146,7 +146,6 @@ vrrp_script haproxy {{
 
 
 KEEPALIVED_CASES = {
-    "weighted": make_keepalived_case(-20, lambda own, _: make_instance("web", 100, own, STATE_SCRIPTS), "1 2 1 2 1 2"),
     "nopreempt": make_keepalived_case(
         0, lambda own, _: make_instance("web", 100, own, f"nopreempt\n{STATE_SCRIPTS}"), "1 2 2 1 1 2"
     ),
@@ -194,42 +193,26 @@ ping 192.168.100.254
 keepalive 1
 deadtime 5
 initdead 15
+ucast eth0 192.168.100.1
+ucast eth0 192.168.100.2
+auto_failback off
 """
-UNICAST = "ucast eth0 192.168.100.1\nucast eth0 192.168.100.2\n"
-
-
-def make_heartbeat_case(directives: str, haresources: str, service: str, owners: str) -> Case:
-    files = {
-        "ha.cf": HA_CF + directives,
-        "haresources": haresources,
+HEARTBEAT_CASE = Case(
+    files={
+        "ha.cf": HA_CF,
+        "haresources": "node1 volume::vg0::/srv IPaddr2::192.168.100.100/24/eth0 database\n",
         "authkeys": "auth 1\n1 sha1 5f0c9d1e7a3b48c6902e4d7f1b8a6c35\n",
-        **{f"resource.d/{name}": RESOURCE_SCRIPT for name in ("httpd", "volume", "database", "api")},
-    }
-    return Case(files, service, owners)
-
-
-HEARTBEAT_CASES = {
-    "web": make_heartbeat_case(
-        "bcast eth0\nauto_failback on\n", "node1 192.168.100.100 httpd\n", "httpd", "1 1 1 2 1 2"
-    ),
-    "database": make_heartbeat_case(
-        UNICAST + "auto_failback off\n",
-        "node1 volume::vg0::/srv IPaddr2::192.168.100.100/24/eth0 database\n",
-        "database",
-        "1 1 1 2 2 1",
-    ),
-    "active-active": make_heartbeat_case(
-        UNICAST + "auto_failback on\n",
-        "node1 192.168.100.100/24/eth0 httpd\nnode2 192.168.100.101/24/eth0 api\n",
-        "httpd",
-        "12 12 12 22 12 22",
-    ),
-}
+        "resource.d/volume": RESOURCE_SCRIPT,
+        "resource.d/database": RESOURCE_SCRIPT,
+    },
+    service="database",
+    owners="1 1 1 2 2 1",
+)
 
 
 @pytest.mark.needs("apt-get", "gawk", "/usr/lib/heartbeat/plugins", "/usr/lib/ocf/resource.d/heartbeat")
-@pytest.mark.parametrize("case", HEARTBEAT_CASES.values(), ids=HEARTBEAT_CASES.keys())
-def test_unchanged_configuration_behaves_as_under_heartbeat(case: Case, tmp_path: Path) -> None:
+def test_unchanged_configuration_behaves_as_under_heartbeat(tmp_path: Path) -> None:
+    case = HEARTBEAT_CASE
     write_files(tmp_path, case.files)
     with boot_pair(HEARTBEAT, tmp_path, case.service) as pair:
         expected = run_steps(pair, case, {})

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until
-from tests.tools.record_incidents import INCIDENTS, record_incident, replay_recordings
+from tests.tools.record_incidents import record_incident, replay_recordings
 
 pytestmark = pytest.mark.system
 
@@ -24,7 +24,7 @@ def test_replay_explains_and_reproduces_a_takeover(cluster: Cluster) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", INCIDENTS)
+@pytest.mark.parametrize("name", ["daemon-killed", "pulse-killed"])  # a new daemon begins a new recording
 def test_recorded_incident_replays_identically(name: str, tmp_path: Path) -> None:
     record_incident(name, tmp_path / name)
     for path, result in replay_recordings(tmp_path / name).items():

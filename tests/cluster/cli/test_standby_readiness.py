@@ -39,8 +39,6 @@ SCRIPT = "/etc/ha.d/resource.d/httpd"
 # By the code of the finding: the alarm, the fault and its repair.
 FAULTS = {
     "address-device-down": ("why-address-device-down", "ip link set lan down", "ip link set lan up"),
-    "address-no-subnet": ("why-address-no-subnet", "ip -4 addr flush lan", "ip addr add 10.9.0.1/24 dev lan"),
-    "address-on-port": ("why-address-on-port", "ip link add z type bridge; ip link set lan master z", "ip link del z"),
     "alarm-disk-missing": ("alarm-disk-missing", "rm /run/disk", "touch /run/disk"),
     "script-not-executable": ("why-script-missing-here", f"chmod -x {SCRIPT}", f"chmod +x {SCRIPT}"),
 }

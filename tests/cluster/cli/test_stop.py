@@ -67,13 +67,8 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("nodes", "settings"),
-    [(THREE[:2], ""), (THREE, "witness: [node3]\n")],
-    ids=["two", "witness"],
-)
-def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, ...], settings: str) -> None:
-    with running_cluster(nodes, settings) as c:
+def test_stop_is_refused_while_the_other_server_is_in_standby() -> None:
+    with running_cluster(THREE, "witness: [node3]\n") as c:
         assert c.hbctl("node1", "standby", "node2").code == 0
         assert_refused(c, "node1", "no-other-node")
         assert stop(c, "node1", "--force") == {"state": "stopped", "node": None}

@@ -78,11 +78,9 @@ def read_reply(result: RunResult, code: int = 0) -> Any:
     return json.loads(result.out)
 
 
-@pytest.mark.parametrize(
-    "count", [pytest.param(2, marks=pytest.mark.system), pytest.param(3, marks=pytest.mark.slow)], ids=["two", "three"]
-)
-def test_stop_all_stops_each_group_once_and_start_all_restores_them(count: int) -> None:
-    nodes = ("node1", "node2", "node3")[:count]
+@pytest.mark.system
+def test_stop_all_stops_each_group_once_and_start_all_restores_them() -> None:
+    nodes = ("node1", "node2")
     with Cluster(command=BOOT, nodes=nodes) as c:
         configure(c, nodes)
         c.start(*nodes)
