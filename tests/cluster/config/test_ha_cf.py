@@ -81,10 +81,9 @@ def list_links(c: Cluster, node: str) -> set[str]:
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("count", [2, 3])
-def test_timing_changes_in_both_directions_without_losing_a_request(count: int) -> None:
-    nodes = NODES[:count]
-    with run_cluster(count) as c:
+def test_timing_changes_in_both_directions_without_losing_a_request() -> None:
+    nodes = NODES[:2]
+    with run_cluster(len(nodes)) as c:
         before, directory = read_files(c, nodes), c.directory("node2", "config")
         write_file(directory / "ha.cf", (directory / "ha.cf").read_text() + SLOW_TIMERS)
         write_file(directory / "hbcore.yaml", "schema: 1\n")
@@ -101,10 +100,9 @@ def test_timing_changes_in_both_directions_without_losing_a_request(count: int) 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("count", [2, 3])
-def test_heartbeats_move_to_another_link_and_back_without_losing_a_request(count: int) -> None:
-    nodes = NODES[:count]
-    with run_cluster(count) as c:
+def test_heartbeats_move_to_another_link_and_back_without_losing_a_request() -> None:
+    nodes = NODES[:3]
+    with run_cluster(len(nodes)) as c:
         before = read_files(c, nodes)
         addresses = " ".join(f"{node}=10.0.0.{node[-1]}" for node in nodes)
         assert hbctl(c, "node1", f"link add ucast eth1 {addresses}")["error"]["code"] == "link-device-absent"

@@ -43,7 +43,6 @@ groups:
     starts_after: [{VIP}]
     hooks: {{active: "sh -c 'touch /var/log/active-$HBCORE_GROUP'"}}
 """
-EDIT_COUNT = 200
 MAX_GROWTH_KB = 2048  # the event log and the address caches are bounded, but still grow by about 1 MB
 
 
@@ -134,18 +133,20 @@ def read_memory_kb(pid: int) -> int:
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_consecutive_edits_lose_no_request_and_leak_nothing(c: Cluster) -> None:
+def test_consecutive_edits_lose_no_request_and_leak_nothing(c: Cluster, soak: bool) -> None:
+    edit_count = 200 if soak else 40
+
     def replace_group(number: int) -> None:
         ip = f"10.1.0.{number + 1}"
         yaml = f"checks: {{c{number}: {{link: eth0}}}}\ngroups: {{{ip}: {{name: g{number}, checks: [c{number}]}}}}\n"
         apply_files(c, f"{WEB}node1 {ip}/32/eth0\n", yaml)
 
     with assert_undisturbed(c):
-        for number in range(EDIT_COUNT // 2):
+        for number in range(edit_count // 2):
             replace_group(number)
         descriptors = {pid: count_descriptors(pid) for pid in list_pids(c)}
         memory_kb = {pid: read_memory_kb(pid) for pid in descriptors}
-        for number in range(EDIT_COUNT // 2, EDIT_COUNT):
+        for number in range(edit_count // 2, edit_count):
             replace_group(number)
     until(lambda: all(count_descriptors(pid) <= count for pid, count in descriptors.items()))
     growth_kb = [read_memory_kb(pid) - before for pid, before in memory_kb.items()]

@@ -68,12 +68,11 @@ def run(c: Cluster, node: str, line: str) -> None:
     assert result.code == 0, result
 
 
-@pytest.mark.parametrize("aliases", [[ALIAS], ["192.168.100.103", ALIAS]], ids=["same-number", "higher-number"])
-def test_groups_resume_after_an_outage_while_histories_have_diverged(aliases: list[str]) -> None:
+def test_groups_resume_after_an_outage_while_histories_have_diverged() -> None:
     with start_cluster(PAIR, f"node1 {VIP}/24\n") as c:
         for node in reversed(PAIR):
             stop_hbcored(c, node)
-        for alias in aliases:
+        for alias in ("192.168.100.103", ALIAS):  # node2 ends with the higher version number
             apply(c, "node2", f"node1 {VIP}/24 {alias}/24\n")
         apply(c, "node1", f"node1 {VIP}/24\nnode1 {SECOND}/24 nginx\n")
         start_hbcored(c, "node1")

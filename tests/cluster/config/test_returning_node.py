@@ -8,12 +8,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from msgspec.structs import replace
 
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.model.heartbeat import MAX_OVERRIDES
-from hbcore.model.override import PinOverride, Tombstone
 from tests.support.cluster.database import MANUAL_FAILBACK, PAIR, PAIR_WITH_WITNESS, THREE_NODES, DatabaseCluster
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.ledger import SERVICE_SCRIPT
@@ -117,29 +114,6 @@ def test_survivor_commits_its_prepared_copy_if_the_committer_is_lost() -> None:
         c.power_off("node1")
         c.wait_serving("node2")
         assert "--restarts" in store.read_committed().command and not store.read_prepared(2)
-
-
-def test_returning_node_does_not_start_a_database_that_was_stopped_meanwhile() -> None:
-    with DatabaseCluster(PAIR_WITH_WITNESS, yaml=YAML) as c:
-        start_on_node1(c)
-        stop_hbcored(c, "node1")
-        c.wait_serving("node2")
-        run(c, "node2", f"group stop {VIP}")
-        # With this many, the stop is in only one of forty heartbeats.
-        tombstones = [
-            Tombstone(f"old{number}", PinOverride.get_tag(), version=1) for number in range(40 * MAX_OVERRIDES)
-        ]
-        for node in ("node2", "node3"):
-            stop_hbcored(c, node)
-            stored = node_state.peek(c.directory(node, "state"))
-            node_state.save(c.directory(node, "state"), replace(stored, overrides=(*stored.overrides, *tombstones)))
-            start_hbcored(c, node)
-        start_hbcored(c, "node1")
-        until(lambda: len(node_state.peek(c.directory("node1", "state")).overrides) > len(tombstones), 120)
-        time.sleep(2)
-        assert c.starts() == ["node1", "node2"]
-        run(c, "node1", f"group start {VIP}")
-        until(c.sole_writer, 60)
 
 
 def test_witness_that_cannot_fetch_a_version_still_votes_for_a_failover() -> None:

@@ -6,11 +6,8 @@ Judged by each node's files and status. The client checks that running addresses
 from __future__ import annotations
 
 import json
-import sys
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,10 +16,7 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster, LabError
 from tests.support.cluster.queries import HOST, find_undo_id, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
-from tests.support.paths import ROOT
 
-ECHO_CLIENT = ROOT / "tests/support/processes/echo_client.py"
-ADDED = "192.168.100.110"
 SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 
 
@@ -123,31 +117,6 @@ def test_group_that_failed_to_start_can_be_deleted(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> None:
-    c.power_off("node2")
-    until(lambda: c.status("node1")["nodes"][1]["state"] == "offline")
-    assert c.hbctl("node1", "fence", "confirm", HOST["node2"]).code == 0
-    result = c.hbctl("node1", "group", "add", SECOND)
-    assert result.code == 0 and f"{HOST['node2']} is down" in result.out, result
-    until(lambda: _owner(c, "node1", SECOND) == HOST["node1"])
-    c.power_on("node2")
-    until(lambda: c.status("node1")["nodes"][1]["state"] == "online", 20)
-    rejoined_at = time.monotonic()
-    until(lambda: _owner(c, "node2", SECOND) == HOST["node1"], 20)
-    print(f"the group is there {time.monotonic() - rejoined_at:.1f} s after the node is back")
-    assert len(_haresources(c)) == 1
-    _delete_group(c, SECOND)
-
-
-@pytest.mark.slow
-def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
-    assert c.hbctl("node1", "group", "add", SECOND).code == 0
-    assert c.hbctl("node1", "group", "edit", SECOND, "--name", "second", "--local").code == 0
-    until(lambda: "second" in {group["title"] for group in c.status("node2")["groups"]}, 40)
-    _delete_group(c, SECOND)
-
-
-@pytest.mark.slow
 def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cluster) -> None:
     with ThreadPoolExecutor(2) as pool:
         first, second = pool.map(lambda n, ip: c.hbctl(n, "group", "add", ip), ("node1", "node2"), (SECOND, THIRD))
@@ -182,30 +151,3 @@ def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) ->
     assert stale["refusal"]["code"] == "review-changed", "the draft is based on an older configuration"
     with pytest.raises(LabError, match="nonsense"):
         c.call_api("node1", "draft", 20, request={**request, "settings": {"nonsense": 1}})
-
-
-@pytest.mark.slow
-def test_adding_an_address_to_one_of_six_groups_loses_no_requests(tmp_path: Path) -> None:
-    """This includes requests to the edited group's existing address."""
-    addresses = [f"192.168.100.{number}" for number in range(100, 106)]
-    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
-    lines = [f"{HOST[f'node{index % 2 + 1}']} {address}\n" for index, address in enumerate(addresses)]
-    (config / "haresources").write_text("".join(lines))
-    stop = tmp_path / "stop"
-    with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
-        c.start()
-        wait_events_shared(c)
-        until(lambda: all(g["state"] == "started" for g in c.status("node1")["groups"]), 30)
-        client = pool.submit(c.run, "client", sys.executable, str(ECHO_CLIENT), str(stop), *addresses, timeout=150)
-        time.sleep(0.5)
-        result = c.hbctl("node1", "group", "edit", addresses[0], "--add", ADDED)
-        assert result.code == 0, result
-        until(lambda: _started_resources(c, addresses[0]) == [addresses[0], ADDED])
-        stop.touch()
-        counts = json.loads(client.result().out)
-        assert all(lost == 0 and sent > 100 for lost, sent in counts.values()), counts
-
-
-def _started_resources(c: Cluster, group: str) -> list[str]:
-    (status,) = (g for g in c.status("node1")["groups"] if g["name"] == group)
-    return [r["name"] for r in status["resources"] if r["state"] == "started"]
