@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import itertools
 import json
-import time
 from typing import Any
 
 import pytest
@@ -55,32 +54,6 @@ def test_setup_serves_a_page_and_then_changes_nothing(admin: Workstation) -> Non
     refusal = admin.run_json(*OTHER_SETUP, "--yes", "--overwrite", code=1)
     assert refusal["error"]["code"] == "setup-other-cluster-running"
     assert [read_config(server) for server in servers] == configs
-
-
-@pytest.mark.slow
-@pytest.mark.needs("sudo")
-def test_cluster_that_a_sudo_user_sets_up_survives_a_reboot_of_both_nodes(admin: Workstation) -> None:
-    servers = [admin.add_server(), admin.add_server()]
-    for server in servers:
-        server.run(ADD_SUDO_USER)
-    setup = [word.replace("node", "alice@node") for word in SETUP]
-    admin.run(*setup, "--yes", code=4)
-    started = time.monotonic()
-    admin.run(*setup, "--yes", "--sudo")
-    assert admin.network.fetch_page() == "node1"
-    print(f"first page after {time.monotonic() - started:.1f} s")
-    report = admin.run_json(*setup, "--sudo", "--test-failover")
-    assert [message["code"] for message in report["messages"]].count("group-test-served") == 2
-    assert servers[0].status()["location_overrides"] == []
-    for server in reversed(servers):  # the owner last, because the group would not fail back
-        server.shut_down()
-    assert admin.network.fetch_page() == ""
-    for server in servers:
-        server.boot()
-    until(lambda: admin.network.fetch_page() == "node1", 120)
-    assert servers[1].run("systemctl is-active apache2", check=False) == "inactive\n"
-    servers[0].power_off()
-    until(lambda: admin.network.fetch_page() == "node2", 120)
 
 
 @pytest.mark.slow

@@ -36,7 +36,7 @@ from tests.support.cluster.queries import (
 )
 
 pytestmark = pytest.mark.needs("nft")
-TURNS = 20
+TURNS = 4  # each node replaces an hbcored that was booted, and one that was itself a successor
 
 
 @pytest.fixture
@@ -58,8 +58,7 @@ def hot_restart(c: Cluster, node: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)  # each restart starts two interpreters: 40 s in total, or minutes on a busy host
-def test_twenty_hot_restarts_lose_no_requests(c: Cluster) -> None:
+def test_repeated_hot_restarts_lose_no_requests(c: Cluster) -> None:
     """The nodes restart in turn. No group may move, and neither node may lose contact with its peer."""
     peers = {node: next(n for n in HOST if n != node) for node in HOST}
     started_at = time.monotonic()

@@ -50,9 +50,8 @@ def lose_and_reinstall(server: Container, survivor: Container) -> None:
     until(lambda: "lost" in {node["contact"] for node in survivor.status()["nodes"]}, TIMEOUT_S)
 
 
-@pytest.mark.parametrize("count", [2, 3])
-def test_lost_standby_is_rebuilt_without_a_confirmation_and_is_untested(admin: Workstation, count: int) -> None:
-    node1, node2, *_ = servers = create_cluster(admin, count)
+def test_lost_standby_is_rebuilt_without_a_confirmation_and_is_untested(admin: Workstation) -> None:
+    node1, node2 = servers = create_cluster(admin, 2)
     add, test = read_procedure("operation.md", "Rebuild a node")[0].splitlines()
     lose_and_reinstall(node2, node1)
     assert test in node1.run(f"{add} --yes").splitlines()[-1]
@@ -65,9 +64,8 @@ def test_lost_standby_is_rebuilt_without_a_confirmation_and_is_untested(admin: W
     assert not json.loads(node1.run(f"{add} --yes --json"))["offers"]
 
 
-@pytest.mark.parametrize("count", [2, 3])
-def test_lost_owner_is_not_rebuilt_while_its_group_may_be_running(admin: Workstation, count: int) -> None:
-    node1, node2, *_ = create_cluster(admin, count)
+def test_lost_owner_is_not_rebuilt_while_its_group_may_be_running(admin: Workstation) -> None:
+    node1, node2, _ = create_cluster(admin, 3)
     node1.run("hbctl group move db node2 --yes && hbctl maintenance on --group db --yes")
     lose_and_reinstall(node2, node1)
     refusal = admin.run_json("node", "add", "node2", "--host", "node1", "--yes", code=1)

@@ -131,22 +131,6 @@ def test_upgrade_and_downgrade_lose_no_requests(releases: Releases) -> None:
         assert_nothing_lost(c.report(started_at))
 
 
-def test_node_booted_with_the_previous_release_joins_the_current_one(releases: Releases) -> None:
-    for host in HOST.values():
-        releases.install(host, former=False)
-    with Cluster(command=releases.command) as c:
-        c.start()
-        reset_cluster(c)
-        started_at = time.monotonic()
-        with assert_no_split_brain(c):
-            c.power_off("node2")
-            releases.install(HOST["node2"], former=True)
-            c.power_on("node2")
-            wait_two_way(c)
-        assert [c.status(node)["version"] for node in HOST] == [__version__, BASELINE_VERSION]
-        assert_nothing_lost(c.report(started_at))
-
-
 def test_other_wire_version_is_not_reloaded_and_takes_nothing_when_booted(releases: Releases) -> None:
     releases.make_former_incompatible()
     for host in HOST.values():

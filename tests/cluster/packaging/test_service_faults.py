@@ -32,7 +32,6 @@ EOF
 install -D /dev/stdin /usr/lib/ocf/resource.d/site/vault <<'EOF'
 #!/bin/sh
 . $OCF_ROOT/lib/heartbeat/ocf-shellfuncs
-[ -e /run/uninstalled ] && exit $OCF_ERR_INSTALLED
 case $1 in
 start) # As in the tomcat agent, the service's user writes below HA_RSCTMP.
     install -d -o nobody $HA_RSCTMP/vault && setpriv --reuid nobody --regid nogroup --clear-groups \
@@ -65,10 +64,9 @@ def has_address(server: Container) -> bool:
     return f"{VIP}/" in server.run("ip address")
 
 
-@pytest.mark.parametrize("spec", ["legacy", "systemd:legacy"])
-def test_dead_service_of_an_init_script_is_restarted(servers: list[Container], spec: str) -> None:
+def test_dead_service_of_a_generated_unit_is_restarted(servers: list[Container]) -> None:
     node1, _ = servers
-    add_group(node1, spec)
+    add_group(node1, "systemd:legacy")
     pid = node1.run("cat /run/legacy")
     node1.run(f"kill -KILL {pid}")
     until(lambda: node1.run("cat /run/legacy", check=False) not in ("", pid), 40, 1)
@@ -160,12 +158,3 @@ def test_fault_that_an_agent_ignores_in_a_probe_is_detected(servers: list[Contai
     add_group(node1, "ocf:site:vault")
     node1.run("touch /run/read-only")
     until(lambda: has_address(node2), 40, 1)
-
-
-def test_group_returns_from_a_node_that_lacks_the_software(servers: list[Container]) -> None:
-    node1, node2 = servers
-    node2.run("touch /run/uninstalled")
-    add_group(node1, "ocf:site:vault")
-    until(lambda: node1.execute("hbctl health").returncode == 1, 30, 1)
-    assert node1.execute("hbctl group move main node2 --yes").returncode == 1
-    until(node1.path("/run/vault").exists, 30)

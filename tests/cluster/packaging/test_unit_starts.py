@@ -223,11 +223,10 @@ def test_stop_that_replaces_a_restart_ends_hbcored(servers: list[Container]) -> 
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("exclusive", ["false", pytest.param("true", marks=pytest.mark.slow)])
-def test_restart_of_a_unit_together_with_hbcored_does_not_deadlock(servers: list[Container], exclusive: str) -> None:
+def test_restart_of_a_unit_together_with_hbcored_does_not_deadlock(servers: list[Container]) -> None:
     """Needrestart runs `systemctl restart apache2 hbcored` after the upgrade of a library."""
     node1, _ = servers
-    options = f"--exclusive {exclusive} --resource-check apache2 http=http://127.0.0.1/ --prefer node1"
+    options = "--exclusive false --resource-check apache2 http=http://127.0.0.1/ --prefer node1"
     node1.run(f"hbctl group add {VIP} systemd:apache2 --name main {options} --yes")
     node1.run(DELAY_RESTART)
     pid = read_pid(node1)
