@@ -87,12 +87,10 @@ def test_valid_config_is_killed_by_seccomp_at_the_first_socket(tmp_path: Path) -
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)  # the first case waits for the fixture to run them all
-@pytest.mark.parametrize("mistake", INVALID_CONFIGS, ids=lambda m: m.name)
-def test_invalid_config_is_rejected_with_its_location(
-    refusals: Mapping[str, RunResult], mistake: InvalidConfig
-) -> None:
-    result = refusals[mistake.name]
+@pytest.mark.parametrize("mistake", {item.file: item for item in INVALID_CONFIGS}.values(), ids=lambda item: item.file)
+def test_invalid_config_is_rejected_with_its_location(tmp_path: Path, mistake: InvalidConfig) -> None:
+    """One mistake in each file. tests/unit/config/test_invalid_configs.py checks all of them."""
+    result = run_hbcored(tmp_path, write_config(tmp_path / "ha.d", mistake.files))
     assert result.code == 1, result
     location = f"/ha.d/{mistake.file}" + (f":{mistake.line}: " if mistake.line else ": ")
     errors = [line.partition(location)[2] for line in result.said.splitlines() if location in line]

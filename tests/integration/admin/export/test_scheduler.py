@@ -39,6 +39,15 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("crm_verify", "crm_simulate", 
 
 DATA = ROOT / "tests/data"
 SOURCES = sorted([*(path.parent for path in DATA.rglob("ha.cf")), *DATA.glob("keepalived/*.conf")])
+# Between them, these have every agent, warning and kind of group that the exports of SOURCES have.
+COMPARED_SOURCES = {
+    DATA / "keepalived/18-plain.conf",
+    DATA / "keepalived/30-checks-hooks.conf",
+    DATA / "keepalived/34-hooks.conf",
+    DATA / "trees/chinatree-installer",
+    DATA / "trees/serchaofan-active-active",
+    DATA / "tutorial/2-nfs/ha.d",
+}
 SETTLE_S = 25  # simulated; longer than any takeover or failback with the timers of the profile "wan"
 # The reasons that remain once every node has a fence device.
 REFUSALS = {"export-drbd", "export-check-required"}
@@ -184,7 +193,7 @@ def copy_source(source: Path, config_dir: Path) -> bool:
 
 
 @pytest.mark.parametrize("source", SOURCES, ids=lambda path: str(path.relative_to(DATA)))
-def test_valid_test_data_is_placed_alike_or_refused_with_a_reason(
+def test_valid_test_data_is_placed_or_refused_with_a_reason(
     source: Path, tmp_path: Path, record_property: Callable[[str, object], None]
 ) -> None:
     config_dir, outcome = tmp_path / "ha.d", "placed"
@@ -202,8 +211,10 @@ def test_valid_test_data_is_placed_alike_or_refused_with_a_reason(
     assert all(error.code in REFUSALS and error.location.line for error in errors), errors
     assert result.is_refused == bool(errors)
     record_property("outcome", errors[0].code if errors else outcome)
-    if not errors:
+    if source in COMPARED_SOURCES:
         assert_same_placement(config_dir, tmp_path)
+    elif not errors:
+        assert Scheduler(result, tmp_path).placement.keys() == result.group_ids.keys()
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
