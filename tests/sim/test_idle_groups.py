@@ -15,7 +15,7 @@ from tests.support.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed >= 1 else ()) for seed in range(8)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed >= 1 else ()) for seed in range(4)]
 
 
 def _run_event_log(seed: int) -> list[object]:

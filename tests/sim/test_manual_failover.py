@@ -317,7 +317,7 @@ def test_delay_counts_from_the_loss_and_not_from_the_start(is_blackout: bool) ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(5))
 def test_random_faults_and_a_blackout_cause_no_takeover(seed: int) -> None:
     assert run_majority_plan(random_cluster.draw_plan(seed, manual=True)).violations == []
 

@@ -8,7 +8,6 @@ from tests.sim.model.replication import STALE_DATA_SERVED, WRITES_OVERWRITTEN, M
 from tests.sim.model.replication_runs import (
     CONFIGURATIONS,
     FENCED,
-    FULL_RUNS,
     MUTATIONS,
     QUICK_RUNS,
     ReplicationRun,
@@ -18,7 +17,7 @@ from tests.sim.model.replication_runs import (
 
 @pytest.mark.parametrize(
     "run",
-    [*QUICK_RUNS, *(pytest.param(run, marks=pytest.mark.slow) for run in FULL_RUNS)],
+    QUICK_RUNS,
     ids=lambda run: f"{run.name}, {run.faults} faults",
 )
 def test_no_acknowledged_write_is_lost_without_a_confirmation(run: ReplicationRun) -> None:

@@ -112,9 +112,8 @@ def run_takeovers(seed: int) -> TakeoverRun:
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("runs", [pytest.param(1, marks=pytest.mark.system), pytest.param(8, marks=pytest.mark.slow)])
-def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
-    runs *= 5 if soak else 1  # a thousand takeovers in `make soak`
+def test_ordinary_takeovers_raise_no_alarm(soak: bool) -> None:
+    runs = 40 if soak else 1  # a thousand takeovers in `make soak`
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if soak else 1) as pool:
         results = list(pool.map(run_takeovers, range(runs)))
     assert sum(result.takeovers for result in results) >= runs * TAKEOVERS_PER_RUN

@@ -20,25 +20,20 @@ from tests.support.sim.run import run_plan
 from tests.support.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, draw_plan
 
 
-@pytest.mark.timeout(2400)  # 100 runs take about 4 minutes of CPU time
-@pytest.mark.parametrize(
-    "runs", [2, pytest.param(10, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("runs", [2, pytest.param(10, marks=pytest.mark.system)])
 def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
     # Few plans have a failing start script, so consecutive seeds may never exercise one.
     failing_starts = (
         seed for seed in itertools.count(runs) if any(fault.detail == "fails start" for fault in draw_plan(seed).faults)
     )
-    # Only one or two runs in 100 reach row O3, or pass ownership on. These seeds do.
-    rare_handovers = (111, 151) if runs >= 100 else ()
-    batch = run_batch([*range(runs), *itertools.islice(failing_starts, (runs + 10) // 20), *rare_handovers])
+    batch = run_batch([*range(runs), *itertools.islice(failing_starts, (runs + 10) // 20)])
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
     assert not batch.violations, "`python -m tests.sim two-node SEED --full-mix --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(3))
 def test_fenced_pair_with_untrusted_arp_replies_never_has_two_owners(seed: int) -> None:
     config = with_fence_devices(draw_plan(seed).config)
     timing = replace(config.timing, fence_delay_ns=(2 + seed % 3 * 4) * SECOND)

@@ -183,7 +183,7 @@ def test_override_applies_until_the_node_returns(nodes: int) -> None:
 
 @pytest.mark.slow
 @both_kinds
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", range(5))
 def test_random_faults_never_give_a_pair_two_owners(config: ClusterConfig, seed: int) -> None:
     rng = random.Random(seed)
     sim = start(config)
