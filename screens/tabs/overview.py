@@ -20,7 +20,7 @@ from screens.detail_pane import DetailPane
 from screens.pages.detail import DetailPage
 
 DETAIL_MIN_WIDTH = 120  # of the terminal
-DETAIL_WIDTH = 38
+DETAIL_WIDTH = 37
 TABLES_FULL_WIDTH = 102  # with all columns; the detail pane takes half of any further width
 DETAIL_EVENTS = 5
 LATEST_EVENTS = 60  # the events tab has them all
