@@ -167,8 +167,9 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
     wrapped = ocf.resolve_wrapper(resource.kind, resource.args)
     if path.code == "script-missing" and wrapped is not None:
         file, code = ocf.find(wrapped[0], paths.ocf_root)
-        if not code:
-            return ResolvedAgent(AgentClass.OCF, file, wrapped[1], wrapped[0])
+        if code:
+            return MissingAgent(code, resource.kind, str(file))
+        return ResolvedAgent(AgentClass.OCF, file, wrapped[1], wrapped[0])
     return path
 
 

@@ -67,9 +67,14 @@ def find(agent: str, root: Path = DEFAULT_ROOT) -> tuple[Path, str]:
 
 def suggest_agent(agent: str, root: Path = DEFAULT_ROOT) -> str:
     """Return the installed agent whose "PROVIDER:TYPE" is most similar to `agent`, or "" if none is close."""
-    by_lowercase = {name.lower(): name for name in iter_agents(root)}
-    provider, _, name = agent.lower().partition(":")
-    matches = difflib.get_close_matches(f"{provider}:{name}"[:128], by_lowercase, 1, 0.6)
+    wanted = agent.lower()[:128]
+    # The type must be close by itself, because a common provider alone would make any two agents similar.
+    by_lowercase = {
+        name.lower(): name
+        for name in iter_agents(root)
+        if difflib.get_close_matches(wanted.partition(":")[2], [name.lower().partition(":")[2]], 1, 0.6)
+    }
+    matches = difflib.get_close_matches(wanted, by_lowercase, 1, 0.6)
     return by_lowercase[matches[0]] if matches else ""
 
 

@@ -319,12 +319,17 @@ def _check_agents(
                 check_agent(agent, resource, group.location.line, findings)
                 check_status_action(agent, resource, group.location.line, findings)
                 promotable.check_promotion(agent, resource, group.location.line, findings)
-            elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
+            elif resource.kind not in missing_kinds and (check_host or _is_in_config_dir(resource, agent)):
                 missing_kinds.add(resource.kind)
                 report_missing_agent(agent, group.location.line, config_dir, findings)
     if check_host:
         units.check_units(installed, findings)
     return scripts, findings.finish()
+
+
+def _is_in_config_dir(resource: Resource, missing: MissingAgent) -> bool:
+    """True if an agent's problem can be judged from the configuration directory alone, and so on any host."""
+    return resource.agent == "script" and bool(missing.path) and missing.code != "agent-missing"
 
 
 def check_agent(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:

@@ -204,6 +204,19 @@ def test_missing_agent_gets_a_suggestion_and_non_executable_agent_is_reported(si
     assert isinstance(broken, MissingAgent) and broken.code == "script-not-executable"
 
 
+def test_common_provider_does_not_make_agents_similar(site: AgentSandbox) -> None:
+    provider = site.root / "resource.d/heartbeat"
+    provider.mkdir(exist_ok=True)
+    (provider / "tomcat").touch(0o755)
+    assert ocf.suggest_agent("heartbeat:LVM-activate", site.root) == ""
+    assert ocf.suggest_agent("hartbeat:Tomcat", site.root) == "heartbeat:tomcat"
+
+
+def test_wrapper_without_its_agent_is_reported_as_that_missing_agent(site: AgentSandbox) -> None:
+    missing = find_agent(Resource("Raid1", "script", "Raid1", ("/etc/mdadm.conf", "/dev/md0")), site.places())
+    assert missing == MissingAgent("agent-missing", "Raid1", str(site.root / "resource.d/heartbeat/Raid1"))
+
+
 def test_units_and_init_scripts_are_resolved_by_agent_class(site: AgentSandbox) -> None:
     units, init = site.folder / "units", site.folder / "init.d"
     units.mkdir()
