@@ -293,7 +293,6 @@ class GroupWizard(ModalScreen[None]):
         else:
             self.catalog.agents[resource.agent] = agent
             self._fields.clear()
-            self.notice = agent.problem.text if agent.problem is not None else self.notice
 
     @work(group="defaults")
     async def load_defaults(self) -> None:
@@ -580,7 +579,8 @@ class GroupWizard(ModalScreen[None]):
         def on_choice(path: str | None) -> None:
             self.form.set_values({"arg.device": path} if path else {})
 
-        self.app.push_screen(SearchDialog(_("Disks"), self.catalog.list_disk_entries()), on_choice)
+        empty_text = format_message("tui-wizard-no-disks")
+        self.app.push_screen(SearchDialog(_("Disks"), self.catalog.list_disk_entries(), empty_text), on_choice)
 
     async def open_search(self, service: WizardResource | None) -> None:
         await self.wait_for_inventory(with_fence_agents=True)
@@ -599,7 +599,8 @@ class GroupWizard(ModalScreen[None]):
                 self.paint()
 
         title = format_message("tui-wizard-search-service" if service else "tui-wizard-search")
-        dialog = SearchDialog(title, self.catalog.list_entries(built_in), allow_other=True)
+        empty_text = format_message("tui-search-no-match")
+        dialog = SearchDialog(title, self.catalog.list_entries(built_in), empty_text, allow_other=True)
         self.app.push_screen(dialog, on_choice)
 
     async def add_resource(self, resource: WizardResource) -> None:
@@ -808,14 +809,20 @@ class GroupWizard(ModalScreen[None]):
         return [title, ((availability, tone), (summary, "muted"))]
 
     def render_messages(self) -> Iterator[Cell]:
-        """Yield the notice and the findings that have no field on this page."""
+        """Yield the notice, the template's recipe, and the findings that have no field on this page."""
         glyphs = self.model.glyphs
         shorten = self.model.shorten_names
         if self.notice:
             yield cell(self.notice, "warn")
+        template = self.draft.template
+        if self.page == "basics" and template is not None and template.recipe:
+            yield cell(format_message("tui-wizard-recipe", page=template.recipe))
         sources = [self.draft.problems, *([self.find_problems(self.resource)] if self.resource else [])]
         errors = [problems.errors[""] for problems in sources if "" in problems.errors]
         warnings = [problems.warnings[""] for problems in reversed(sources) if "" in problems.warnings]
+        agent = self.catalog.agents.get(self.resource.agent) if self.resource else None
+        if agent is not None and agent.problem is not None and not errors:  # the nodes' findings would repeat it
+            yield cell(agent.problem.text, "warn")
         yield from (cell(f"{glyphs.bad} {shorten(text)}", "bad") for text in errors)
         yield from (cell(f"{glyphs.warn} {shorten(text)}", "warn") for text in warnings)
         if self.is_validating:

@@ -60,6 +60,7 @@ class GroupTemplate(Struct, frozen=True):
         requires: The backend capability without which it is not offered; see `StatusSource.supports`.
         options: The initial values of the group's fields.
         demo_blocker: The code of the message that says why it cannot work in the demo, if so.
+        recipe: The page in docs/recipes that prepares the nodes for it, if installing a package is not enough.
     """
 
     name: str
@@ -69,6 +70,7 @@ class GroupTemplate(Struct, frozen=True):
     requires: str = ""
     options: Mapping[str, str] = {}
     demo_blocker: str = ""
+    recipe: str = ""
 
     @property
     def check_count(self) -> int:
@@ -93,6 +95,7 @@ TEMPLATES = (
         ("address", "drbd", "disk", "database"),
         "drbd promote",
         demo_blocker="tui-demo-no-drbd",
+        recipe="drbd.md",
     ),
     GroupTemplate(
         "proxy",
@@ -126,6 +129,7 @@ TEMPLATES = (
             "all-fail": "stop",
         },
         demo_blocker="tui-demo-no-patroni",
+        recipe="patroni.md",
     ),
     GroupTemplate("vip", "Virtual IP", "Only an address", ("address",)),
     GroupTemplate(
@@ -135,6 +139,7 @@ TEMPLATES = (
         ("address", "balancer"),
         "directors",
         demo_blocker="tui-demo-no-balancer",
+        recipe="load-balancer.md",
     ),
     GroupTemplate(
         "k8s",
@@ -149,6 +154,7 @@ TEMPLATES = (
             "failback": "manual",  # each move resets the connections of all kubelets
         },
         demo_blocker="tui-demo-no-kubernetes",
+        recipe="kubernetes-api.md",
     ),
     GroupTemplate(
         "dns",
@@ -159,6 +165,7 @@ TEMPLATES = (
         # The server answers for localhost by itself, so a failure of its upstream moves nothing.
         {"check0.kind": "run", "check0.run": "dig +short @127.0.0.1 localhost", "check0.interval": "1"},
         demo_blocker="tui-demo-no-dns",
+        recipe="dns.md",
     ),
     GroupTemplate(
         "nfs",
@@ -168,6 +175,7 @@ TEMPLATES = (
         ("nfs-volume", "nfs-disk", "nfsdcld", "nfs-server", "nfs-mountd", "address"),
         "checks",
         demo_blocker="tui-demo-no-nfs",
+        recipe="nfs.md",
     ),
     GroupTemplate(
         "container",
@@ -176,6 +184,7 @@ TEMPLATES = (
         ("address", "disk", "container"),
         "checks",
         demo_blocker="tui-demo-no-podman",
+        recipe="container.md",
     ),
     CUSTOM,
     GroupTemplate(

@@ -46,7 +46,8 @@ COMMON_AGENTS = ("fence_ipmilan", "fence_redfish", "fence_apc", "fence_virsh", "
 def add_device(app: BaseApp, node: str, agents_in_use: Sequence[str]) -> None:
     """Let the user choose an agent, and open its form for `node`. The agents in use are listed first."""
     model = app.model
-    search = SearchDialog(format_message("tui-fencing-agents", node=model.short_name(node)), ())
+    search_title = format_message("tui-fencing-agents", node=model.short_name(node))
+    search = SearchDialog(search_title, (), format_message("tui-loading"))
 
     async def load_agents() -> None:
         try:

@@ -81,11 +81,21 @@ class SearchDialog(ModalScreen[str]):
         Binding("pagedown", "move(10)", show=False),
     ]
 
-    def __init__(self, title: str, entries: Iterable[tuple[str, str, str]], *, allow_other: bool = False) -> None:
-        """Set up the dialog. With `allow_other`, a query that matches nothing can itself be chosen."""
+    def __init__(
+        self, title: str, entries: Iterable[tuple[str, str, str]], empty_text: str, *, allow_other: bool = False
+    ) -> None:
+        """Set up the dialog.
+
+        Args:
+            title: The title of its frame.
+            entries: The name, description and note of each choice.
+            empty_text: Shown while there are no entries.
+            allow_other: A query that matches nothing can itself be chosen.
+        """
         super().__init__()
         self.keeps_typeahead = True  # keys typed after a choice are meant for the screen that it opens
         self.title_text = title
+        self.empty_text = empty_text
         self.allow_other = allow_other
         self.entries = [SearchEntry(*entry) for entry in entries]
         self.matches: dict[str, SearchEntry] = {}
@@ -126,7 +136,7 @@ class SearchDialog(ModalScreen[str]):
         self.count.update(f"{len(matches)}/{len(self.entries)}")
         if not matches and query and self.allow_other:
             matches = [SearchEntry(self.input.value.strip(), format_message("tui-search-other"))]
-        self.table.empty_text = format_message("tui-search-no-match" if self.entries else "tui-loading")
+        self.table.empty_text = format_message("tui-search-no-match") if self.entries else self.empty_text
         self.matches = {entry.name: entry for entry in matches}
         name_width = min(MAX_NAME_WIDTH, max((cell_len(entry.name) for entry in matches), default=0))
         note_width = min(MAX_NOTE_WIDTH, max((cell_len(entry.note) for entry in matches), default=0))

@@ -104,7 +104,7 @@ async def test_search_ranks_names_before_descriptions() -> None:
     assert [entry.name for entry in rank_entries(entries, "ocf pgq")] == ["ocf:heartbeat:pgsql"]
     async with running_tui(NARROW) as tui:
         chosen: list[str | None] = []
-        await tui.app.push_screen(SearchDialog("Agents", entries), chosen.append)
+        await tui.app.push_screen(SearchDialog("Agents", entries, ""), chosen.append)
         await tui.press(*"postg", "down", "enter")
         await tui.until(lambda: chosen == ["ocf:heartbeat:pgsql"])
 

@@ -20,7 +20,9 @@ from hbcore.api.schema.base import ApiStruct
 from hbcore.api.schema.changes import RequestParams
 from hbcore.api.schema.inventory import DrbdResourceInfo, NodeInventory, ServiceInfo
 from hbcore.daemon.api.backend import ABILITIES
+from hbcore.messages import format_message
 from hbtui.views.glyphs import ASCII, Glyphs
+from hbtui.wizard import templates
 from hbtui.wizard.catalog import ResourceCatalog
 from hbtui.wizard.resources import ADDRESS_KEY, parse_spec
 from screens import group_wizard
@@ -166,6 +168,37 @@ async def test_drbd_template_suggests_the_resource_and_its_device(
         await tui.until(lambda: "DRBD resource" in tui.text)
         specs = [resource.spec for resource in wizard.draft.resources[1:3]]
         assert specs == ["drbddisk::data", "Filesystem::/dev/drbd7::/srv/data::ext4"]
+
+
+async def test_template_names_its_recipe_and_a_missing_agent_stays_on_its_page(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(templates.PARTS, "nfs-volume", ("agent", "ocf:absent:volume", {}))
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        await tui.press(*["down"] * list(wizard.templates).index("nfs"))
+        await tui.until(lambda: "docs/recipes/nfs.md" in tui.text)
+        await tui.press("ctrl+n")
+        await tui.until(lambda: "hbctl agent list" in tui.text)
+        await tui.press("escape")
+        await tui.until(lambda: "docs/recipes/nfs.md" in tui.text)
+        assert "ocf:absent:volume" not in tui.text
+
+
+def test_recipes_of_the_templates_exist() -> None:
+    pages = {path.name for path in Path(__file__).parents[2].glob("docs/recipes/*.md")}
+    assert {template.recipe for template in templates.TEMPLATES if template.recipe} <= pages
+
+
+async def test_empty_list_of_disks_is_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(inventory, "list_disks", lambda root: [])
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        wizard = await open_wizard(tui, "a")
+        await tui.press(*["down"] * list(wizard.templates).index("container"))
+        await tui.until(lambda: wizard.draft.options["name"] == "container")
+        await wizard.show_page(wizard.draft.resources[1])
+        await tui.press("ctrl+l")
+        await tui.until(lambda: format_message("tui-wizard-no-disks") in tui.text)
 
 
 async def test_late_inventory_neither_reverts_the_template_nor_loses_the_web_server(

@@ -6,6 +6,8 @@ MESSAGES: dict[str, str] = {
     "tui-wizard-edit": "Edit {group}",
     "tui-wizard-remove-group": "Remove {group}",
     "tui-wizard-remove": "Remove {resource} from {group}",
+    "tui-wizard-recipe": "Prepare the nodes first, as described in docs/recipes/{page}.",
+    "tui-wizard-no-disks": "No shared, unmounted file system was found. Create one first.",
     "tui-wizard-last-resource": "A group needs at least one resource.",
     "tui-wizard-only-resource": "This is the group's only resource. Select the group to remove it.",
     "tui-wizard-resumed": "Resumed your draft. Press Ctrl+O to discard it.",
