@@ -17,7 +17,7 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views import formatting
 from hbtui.views.detail import Lines, labeled_line
-from hbtui.views.glyphs import GROUP_STYLES, NODE_STYLES, get_state_style
+from hbtui.views.glyphs import GROUP_STYLES, NODE_STYLES, StatusTone, get_state_style
 from hbtui.views.rows import EMPTY_CELL, Cell, Column, Row, ViewContext, cell
 
 if TYPE_CHECKING:
@@ -178,7 +178,8 @@ def _render_last_check(entry: FenceEntry, tests: Mapping[str, DeviceTest | None]
     if not results:
         return cell(f"{view.glyphs.unknown} {_('unknown')}", "muted")
     passed, age_s = min(results)
-    tone, label = ("ok", "check-result-ok") if passed else ("bad", "check-result-failed")
+    tone: StatusTone = "ok" if passed else "bad"
+    label = "check-result-ok" if passed else "check-result-failed"
     return ((f"{view.glyphs[tone]} {format_message(label)}", tone), (f" {formatting.format_duration(age_s)}", "muted"))
 
 

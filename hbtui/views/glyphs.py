@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -18,6 +19,11 @@ from hbcore.messages.i18n import _
 
 # A semantic style name, such as "ok", "bad", "warn" or "muted". `hbtui.theme.STYLES` defines them all.
 Tone = str
+# The fields of `Glyphs` that tables refer to by name.
+GlyphName = Literal[
+    "ok", "bad", "warn", "busy", "pause", "off", "unknown", "fence", "arrow", "ping", "start", "stop", "dot", "line"
+]
+StatusTone = Literal["ok", "bad", "warn", "busy"]  # the tones that have a glyph of the same name
 
 
 class Glyphs(Struct, frozen=True):
@@ -49,7 +55,7 @@ class Glyphs(Struct, frozen=True):
     last_branch: str = "└"
     ascii: bool = False
 
-    def __getitem__(self, name: str) -> str:
+    def __getitem__(self, name: GlyphName) -> str:
         value = getattr(self, name)
         assert isinstance(value, str)
         return value
@@ -98,9 +104,9 @@ def select_glyphs(setting: str = "auto", encoding: str | None = "utf-8", env: Ma
 
 
 class StateStyle(Struct, frozen=True):
-    """How a state is displayed: its symbol, style and label. `glyph` is the name of a field of `Glyphs`."""
+    """How a state is displayed: its symbol, style and label."""
 
-    glyph: str
+    glyph: GlyphName
     tone: Tone
     label: str
 
@@ -174,11 +180,11 @@ SERVER_STYLES = {
     "fallback": StateStyle("warn", "warn", "fallback"),
     "unknown": _UNKNOWN_STYLE,
 }
-EVENT_GLYPHS = {
+EVENT_GLYPHS: dict[str, GlyphName] = {
     "link": "warn",
     "failure": "bad",
     "fence": "fence",
-    "move": "moved",
+    "move": "arrow",
     "standby": "pause",
     "start": "start",
     "stop": "stop",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Literal
 
 from textual import getters, work
 from textual.app import ComposeResult
@@ -17,7 +18,7 @@ from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.schema.actions import Action
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.views.glyphs import Tone
+from hbtui.views.glyphs import StatusTone
 from hbtui.widgets.bar import build_content
 from hbtui.widgets.form import Form, FormField, MessageArea
 from hbtui.widgets.form_fields import attribute_findings
@@ -121,7 +122,7 @@ class FormDialog(ModalScreen[bool]):
         reserved = frame_and_buttons + sum(widget.outer_size.height for widget in others)
         self.form.styles.max_height = max(5, self.app.size.height - reserved)
 
-    def show_result(self, text: str, tone: Tone = "") -> None:
+    def show_result(self, text: str, tone: StatusTone | Literal[""] = "") -> None:
         glyphs = self.app.model.glyphs
         prefix = f"{glyphs[tone]} " if tone else ""
         self.result.display = bool(text)

@@ -22,7 +22,7 @@ from hbcore.messages.text_width import display_width
 from hbtui import settings
 from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views.formatting import split_names
-from hbtui.views.glyphs import Tone
+from hbtui.views.glyphs import StatusTone, Tone
 from hbtui.widgets.bar import Bar, build_content
 from hbtui.widgets.form import Form, FormField, MessageArea, set_label
 from screens.base import BaseApp
@@ -246,7 +246,7 @@ class Flow(ModalScreen[None]):
         set_label(buttons["leave"], _("Cancel") if can_go_back else f"Esc {_('Cancel')}")
         buttons["leave"].display = not (step.IS_FINAL and step.is_ready)
 
-    def show_status(self, text: str = "", tone: Tone = "busy") -> None:
+    def show_status(self, text: str = "", tone: StatusTone = "busy") -> None:
         self._leave_armed = False  # this replaces the warning
         runs = ((f"{self.app.model.glyphs[tone]} {text}", tone),) if text else ()
         self.status.update(build_content(runs, self.app.current_theme.ansi))

@@ -16,11 +16,11 @@ from hbcore.api.requests.adoption import AdoptServices
 from hbcore.api.schema.base import Message
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.views.glyphs import Glyphs, Tone
+from hbtui.views.glyphs import GlyphName, Glyphs, Tone
 from screens.setup.flow import Flow, ReportStep
 from screens.setup.report import Line, build_heading, build_table
 
-STATE_STYLES: dict[CheckState, tuple[str, Tone]] = {  # the glyph and the tone
+STATE_STYLES: dict[CheckState, tuple[GlyphName, Tone]] = {
     "ok": ("ok", "ok"),
     "planned": ("busy", "busy"),
     "unknown": ("unknown", "muted"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import math
+from typing import get_args
 
 import msgspec
 import pytest
@@ -27,7 +28,7 @@ from hbtui.data.node_views import IncidentEntry
 from hbtui.data.store import StatusSource
 from hbtui.state.operation import is_effect_done
 from hbtui.views import detail, events, formatting, header, headline, overview
-from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, get_node_style, select_glyphs
+from hbtui.views.glyphs import ASCII, UNICODE, GlyphName, Glyphs, get_node_style, select_glyphs
 from hbtui.views.rows import Cell, Row, ViewContext
 from hbtui.views.sparkline import render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
@@ -239,23 +240,10 @@ def test_every_row_is_shown_if_it_fits_and_a_failover_moves_no_table(
 
 @pytest.mark.parametrize("glyphs", [UNICODE, ASCII])
 def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
-    for name in (
-        "ok",
-        "bad",
-        "warn",
-        "busy",
-        "pause",
-        "off",
-        "unknown",
-        "fence",
-        "ping",
-        "expanded",
-        "collapsed",
-        "lost",
-        "ellipsis",
-        "branch",
-    ):
+    for name in get_args(GlyphName):
         assert cell_len(glyphs[name]) == 1, name
+    for glyph in (glyphs.expanded, glyphs.collapsed, glyphs.lost, glyphs.ellipsis, glyphs.branch):
+        assert cell_len(glyph) == 1
     assert len(glyphs.ramp) == 8
     assert select_glyphs("auto", "ISO-8859-1", {}) is ASCII and select_glyphs("auto", "UTF-8", {}) is UNICODE
     assert select_glyphs("auto", "UTF-8", {"HBTUI_GLYPHS": "ascii"}) is ASCII
