@@ -178,7 +178,9 @@ class Selector:
         done = set(filter(self._has_passed, items))
         unfinished_files = {item.path for item in items if item not in done and _shares_module_fixture(item)}
         done -= {item for item in done if item.path in unfinished_files and _shares_module_fixture(item)}
-        items[:] = [item for item in items if item not in done]
+        # An exclusive test waits until the other workers have finished their files, so together they waste the least.
+        exclusive_files = {item.path for item in items if item.get_closest_marker("exclusive")}
+        items[:] = sorted((item for item in items if item not in done), key=lambda item: item.path in exclusive_files)
         self.deselected = [strip_xdist_group(item.nodeid) for item in done]
         config.hook.pytest_deselected(items=list(done))
         if hasattr(config, "workeroutput"):
