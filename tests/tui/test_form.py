@@ -17,6 +17,7 @@ from hbtui.widgets.form_fields import attribute_findings, build_parameter_fields
 from screens.dialogs.form import FormDialog
 from screens.dialogs.search import SearchDialog, SearchEntry, rank_entries
 from tests.support.tui.pilot import NARROW, running_tui
+from tests.support.wait import async_until
 
 FIELDS = (
     FormField("name", "Name", required=True),
@@ -69,6 +70,20 @@ async def test_form_checks_each_field_and_keeps_its_values_after_review() -> Non
         assert tui.app.screen is not dialog
 
 
+@pytest.mark.system
+async def test_keys_typed_while_the_advanced_fields_appear_reach_them() -> None:
+    async with running_tui(NARROW) as tui:
+        dialog = FormDialog("Title", FIELDS, build_request)
+        await tui.app.push_screen(dialog)
+        await tui.press("w", "tab", "tab", "tab", "tab")
+        with tui.app.batch_update():  # no layout, as on a busy machine
+            tui.type("enter", "tab", "80", "tab", "443")
+            await async_until(lambda: tui.app.is_input_pending)
+            await async_until(lambda: not tui.app.is_input_pending)
+        entered = {key: value for key, value in dialog.form.values.items() if value}
+        assert entered == {"name": "w", "mode": "plain", "port0": "80", "port1": "443"}
+
+
 def test_parameter_fields_put_required_first_and_mask_passwords() -> None:
     def build_parameter(name: str, kind: str = "string", default: str | None = None) -> AgentParameter:
         return AgentParameter(name=name, required=name == "ip", type=kind, default=default, summary="", description="")
@@ -104,7 +119,7 @@ async def test_search_ranks_names_before_descriptions() -> None:
     assert [entry.name for entry in rank_entries(entries, "ocf pgq")] == ["ocf:heartbeat:pgsql"]
     async with running_tui(NARROW) as tui:
         chosen: list[str | None] = []
-        await tui.app.push_screen(SearchDialog("Agents", entries), chosen.append)
+        await tui.app.push_screen(SearchDialog("Agents", entries, ""), chosen.append)
         await tui.press(*"postg", "down", "enter")
         await tui.until(lambda: chosen == ["ocf:heartbeat:pgsql"])
 
