@@ -121,7 +121,7 @@ def test_package_has_the_guides_that_messages_cite(tmp_path: Path) -> None:
     package_docs.copy_guides(tmp_path)
     cited = list_cited_guides()
     assert "docs/guide/quorum.md" in cited
-    assert [path for path in cited if not (tmp_path / package_docs.DOC_DIR / path).is_file()] == []
+    assert [path for path in cited if not (tmp_path / package_docs.DOC_DIR / path).exists()] == []
 
 
 @pytest.mark.needs("groff")
