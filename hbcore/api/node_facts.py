@@ -125,7 +125,10 @@ class ConfigFileDigest(msgspec.Struct, frozen=True):
 
 
 class LinkFact(msgspec.Struct, frozen=True):
+    """The state of one heartbeat link to one peer."""
+
     name: BoundedText
+    peer: BoundedText
     state: BoundedText
     reason: BoundedText
 

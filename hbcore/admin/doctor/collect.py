@@ -130,7 +130,7 @@ def _add_status(facts: NodeFacts, status: ClusterStatus, config: ClusterConfig |
         local_groups=[names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS],
         alarms=[alarm.code for alarm in status.alarms][:MAX_ITEMS],
         critical_incidents=[str(incident.title.text) for incident in critical][:MAX_ITEMS],
-        links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS],
+        links=[LinkFact(link.name, link.peer, link.state, link.reason or "") for link in status.links][:MAX_ITEMS],
     )
 
 

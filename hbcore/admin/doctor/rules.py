@@ -127,7 +127,7 @@ def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty
                 yield _make_error(facts, "ping-member", "ping-member", ping=ping, node=other.node)
         if facts.daemon_running and other.daemon_running:
             for link in facts.links:
-                if link.state in ("down", "one-way"):
+                if link.peer == other.node and link.state in ("down", "one-way"):
                     yield _make_error(facts, "link-down", "link", link=link.name, state=link.state, other=other.node)
 
 

@@ -356,9 +356,14 @@ def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
 
 def test_link_and_ping_node_problems_are_found_by_comparing_nodes() -> None:
     local = with_changes(HEALTHY, pings=["10.0.0.2"])
-    remote = with_changes(PEER, links=[LinkFact("eth0", "one-way", ""), LinkFact("eth1", "up", "")])
+    remote = with_changes(PEER, links=[LinkFact("eth0", "node1", "one-way", ""), LinkFact("eth1", "node1", "up", "")])
     assert codes(diagnose_pair(local, remote, 0, 0)) == ["link-down", "ping-member"]
     assert codes(diagnose_pair(with_changes(local, daemon_running=False), remote, 0, 0)) == ["ping-member"]
+
+
+def test_link_to_a_third_node_is_no_problem_of_the_pair() -> None:
+    local = with_changes(HEALTHY, links=[LinkFact("eth0", "node2", "up", ""), LinkFact("eth0#2", "node3", "down", "")])
+    assert codes(diagnose_pair(local, PEER, 0, 0)) == []
 
 
 def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
@@ -403,7 +408,7 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
         enabled_at_boot=False,
         failed_connections=[FailedConnection("a", "b", 1, "c")],
         pings=["10.0.0.2"],
-        links=[LinkFact("eth0", "down", "")],
+        links=[LinkFact("eth0", "node3", "down", "")],
         unchecked=[UncheckedFact(subject, "a") for subject in get_args(UncheckedSubject)],
         files=[ConfigFileDigest("authkeys", "1"), ConfigFileDigest("ha.cf", "1")],
     )
