@@ -984,6 +984,8 @@ class GroupLifecycle:
         outcome = entry.interpret(now_ns, event.outcome)
         if outcome is OperationOutcome.NOT_INSTALLED and self._is_absent(entry):
             outcome = OperationOutcome.STOPPED
+        # After an unfinished stop, "stopped" is no new failure, although the stop must still be repeated.
+        has_stopped_since = outcome is OperationOutcome.STOPPED and entry.record is RecordStage.STOPPING
         entry.record_probe_result(now_ns, outcome, frozen=frozen)
         entry.retry_ns = 0
         if frozen:
@@ -991,7 +993,7 @@ class GroupLifecycle:
         elif entry.state is ResourcePhase.UNKNOWN:
             entry.retry_ns = now_ns + STATUS_RETRY_NS
             self._warn(MonitorFinding.UNKNOWN, entry)
-        elif entry.state is ResourcePhase.FAILED:
+        elif entry.state is ResourcePhase.FAILED and not has_stopped_since:
             self._count_failure("probe-failed", entry)
         if entry.deferral is Deferral.UNPROBED and entry.state is ResourcePhase.UNKNOWN:
             entry.state = ResourcePhase.STOPPED  # until the probe is repeated

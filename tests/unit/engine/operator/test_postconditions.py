@@ -131,6 +131,21 @@ def test_stop_without_quorum_is_pending() -> None:
     assert result(command) == ("done", set())
 
 
+def test_cleanup_after_a_stop_by_hand_leaves_no_failure() -> None:
+    sim = two_groups()
+    sim.nodes[1].fails = {"stop cron"}
+    sim.run(0.1)
+    execute(sim.world.machines[0], "group-stop", group="job")
+    sim.run(14)
+    sim.nodes[1].fails = set()
+    sim.world.machines[1].kill_services()
+    command = execute(sim.world.machines[0], "cleanup", group="job")
+    sim.run(3)
+    engine = sim.world.machines[1].engine
+    assert engine is not None and result(command) == ("done", set())
+    assert {entry.failures for entry in engine.state.groups["job"].lifecycle.resources} == {0}
+
+
 def test_cleanup_fails_if_the_stop_fails_again() -> None:
     sim = two_groups()
     sim.nodes[1].fails = {"stop cron"}
