@@ -40,6 +40,8 @@ KEY_POLL_INTERVAL_S = (
 # How long the fencing node waits for that reboot. Until then the target cannot write, but its addresses still respond.
 SELF_FENCE_WAIT_S = 3 * KEY_POLL_INTERVAL_S
 MAX_ERROR_CHARS = 300  # characters of an agent's error that are shown
+# What the library of the fence-agents package adds to an error: a log prefix, and a last line that names no cause.
+AGENT_BOILERPLATE = re.compile(r"^\d{4}-\d\d-\d\d [\d:,]+ ERROR: (Please use '-h' for usage$)?", re.MULTILINE)
 MAX_STDERR_BYTES = 65536
 MAX_SBD_DUMP_BYTES = 65536
 METADATA_TIMEOUT_S = 20.0
@@ -432,4 +434,10 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
         return 1, coded("alert-timeout", seconds=f"{device.timeout_ns / SECOND:g}")
     is_cut = len(result.stderr) >= MAX_STDERR_BYTES
     text = KNOWN_SECRETS.mask_bytes(result.stderr, cut_start=is_cut).decode("utf-8", "replace")
-    return code, redact_secrets(" ".join(text.split()))[-MAX_ERROR_CHARS:] or f"exit code {code}"
+    return code, summarize_agent_error(text) or f"exit code {code}"
+
+
+def summarize_agent_error(stderr: str) -> str:
+    """Return the end of a fence agent's error output as one line, with secrets redacted."""
+    words = AGENT_BOILERPLATE.sub("", stderr).split()
+    return redact_secrets(" ".join(words))[-MAX_ERROR_CHARS:]
