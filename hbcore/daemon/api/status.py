@@ -89,6 +89,8 @@ from hbcore.model.override import (
     StopOverride,
 )
 
+# A peer that has left and returns with another key is never heard again, so only these causes show that it runs.
+KEY_MISMATCHES = ("link-wrong-key", "link-unknown-key")
 CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
     Connectivity.OK: "ok",
@@ -292,7 +294,10 @@ def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInp
     if link_state != "up" and name in inputs.link_causes:
         code, args = inputs.link_causes[name]
     is_lost = link_state == "down"
-    if peer.left or (is_lost and any(has_left_blocked(state, peer, group, now_ns) for group in state.groups.values())):
+    is_stopped = peer.left or (
+        is_lost and any(has_left_blocked(state, peer, group, now_ns) for group in state.groups.values())
+    )
+    if is_stopped and code not in KEY_MISMATCHES:
         code, args = "link-node-stopped", {}
     if not code and link_state != "up":
         code, args = f"link-is-{link_state}", {}

@@ -22,6 +22,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.storage.atomic_file import QuarantinedFile
+from hbcore.messages.coded_text import ref_of
 from hbcore.model.config import FenceDevice
 from hbcore.model.heartbeat import NOT_APPLIED, AlarmFlag, GroupRunState, OwnershipState
 from tests.support.daemon.incidents import IncidentCollector, list_codes
@@ -181,6 +182,18 @@ def test_disabled_resource_is_unknown_until_the_owner_has_applied_the_change() -
     for digest, expected in ((NOT_APPLIED, "unknown"), (edited.digest(), "stopped")):
         node.step(node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=digest))
         assert build_status(node.engine, StatusInputs(), node.now).groups[0].resources[-1].state == expected
+
+
+@pytest.mark.parametrize(
+    ("cause", "shown"), [("link-wrong-key", "link-wrong-key"), ("link-nothing-received", "link-node-stopped")]
+)
+def test_link_to_a_stopped_peer_shows_that_it_is_back_with_another_key(cause: str, shown: str) -> None:
+    node = owner_node()
+    node.run(3000)
+    node.engine.state.peer.left = True
+    inputs = StatusInputs(link_causes={"eth0": (cause, {"source": "10.0.0.2", "key": "1"})})
+    (link,) = build_status(node.engine, inputs, node.now).links
+    assert (ref := ref_of(link.coded)) is not None and ref["code"] == shown
 
 
 def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:
