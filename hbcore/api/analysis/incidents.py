@@ -1133,9 +1133,18 @@ class _Narrator:
                 # Its fence device may have reported it on, and has not been asked to turn it off.
                 fence = Action(verb="fence", node=alarm.subject)
                 return self._advise("start-or-fence", action=fence, node=alarm.subject)
-        if node := self._find_awaited_node():
-            return self._advise("confirm-off", action=Action(verb="fence", node=node, confirm_off=True), node=node)
-        return None
+        node = self._find_awaited_node()
+        if not node:
+            return None
+        if self._is_fencing_withheld(node):
+            return self._advise("start-or-fence", action=Action(verb="fence", node=node), node=node)
+        return self._advise("confirm-off", action=Action(verb="fence", node=node, confirm_off=True), node=node)
+
+    def _is_fencing_withheld(self, node: str) -> bool:
+        """True if only a maintenance keeps the node's device from giving the proof, which is safer than a person's."""
+        in_maintenance = any(item.code == "maintenance-owner-lost" and item.node == node for item in self._findings)
+        has_device = any(device.node == node and not device.error for device in self._status.fence_devices)
+        return in_maintenance and has_device and node not in self._list_fencing_failures()
 
     # -- Other faults --------------------------------------------------------------------------------------------------
 

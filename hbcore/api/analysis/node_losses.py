@@ -46,6 +46,7 @@ class NodeLoss(Struct):
         is_unseen: It was not lost, but had not been seen yet by the node that started the groups without it.
         stop_failure: The event of the failed stop for which it was fenced.
         events: The first events about its fencing, and the takeovers of its groups.
+        reporters: The nodes that have logged it as lost.
     """
 
     since: float
@@ -57,6 +58,7 @@ class NodeLoss(Struct):
     is_unseen: bool = False
     stop_failure: ClusterEvent | None = None
     events: list[ClusterEvent] = field(default_factory=list)
+    reporters: set[str] = field(default_factory=set)
 
 
 def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
@@ -83,7 +85,7 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
         elif event.code in ("peer-two-way", "peer-restarted") and previous is not None and not has_ended:
             previous.until = event.at
         elif event.code in _LOSS_CODES:
-            record(node, event, is_new=has_ended)
+            record(node, event, is_new=has_ended).reporters.add(event.node)
         elif event.code == "peer-not-seen":
             unseen.add((event.node, node))
         elif event.code == TAKEN_OVER:  # a fenced node can be back before its groups are taken over
@@ -99,12 +101,21 @@ def find_node_losses(events: Iterable[ClusterEvent]) -> dict[str, NodeLoss]:
                 loss.fenced_by = event.node
             if event.code == "fencing-stop-failed":
                 loss.stop_failure = _get_recent(stop_failures.get(node), event.at) or event
+            elif event.code == "fenced":
+                _drop_losses_seen_only_by(node, losses)
         elif event.code == "pcmk-fenced" and get_argument(event.coded, "action") != "on":
             # Without hbtui's service, Pacemaker logs neither the loss of a node nor its return.
             is_new = previous is not None and previous.fence_state in OFF_STATES
             loss = record(node, event, is_new=is_new)
             _add_pacemaker_fencing(loss, event, stop_failures.get(node))
     return losses
+
+
+def _drop_losses_seen_only_by(fenced_node: str, losses: dict[str, NodeLoss]) -> None:
+    """Forget the ongoing losses that only a fenced node has seen, if nothing came of them: it was the one cut off."""
+    for node, loss in list(losses.items()):
+        if loss.reporters == {fenced_node} and loss.until is None and not loss.events:
+            del losses[node]
 
 
 def _add_pacemaker_fencing(loss: NodeLoss, event: ClusterEvent, stop_failure: ClusterEvent | None) -> None:

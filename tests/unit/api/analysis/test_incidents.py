@@ -17,10 +17,11 @@ from hbcore.alerts.notifications import update_notifications
 from hbcore.api.analysis.alarms import ALARMS, make_alarm
 from hbcore.api.analysis.cluster_view import MAX_WITNESS_ALARMS, PeerStatus, merge_statuses
 from hbcore.api.analysis.incidents import MAX_TITLE_CELLS, NAME_LIMITS, REPAIRED_RETENTION_S, Incident, list_incidents
+from hbcore.api.analysis.node_losses import find_node_losses
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
-from hbcore.api.schema.status import Alarm, ClusterStatus, NodeStatus, Quorum
+from hbcore.api.schema.status import Alarm, ClusterStatus, FenceDeviceStatus, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import coded, find_remedy, get_argument
 from hbcore.messages.text_width import display_width
@@ -277,6 +278,22 @@ def test_confirmation_is_offered_for_the_node_that_blocks_the_failover() -> None
     group = replace(status.groups[0], state="stopped", node=None, prefer=[], reasons=reasons)
     (incident,) = list_incidents(replace(status, groups=[group]), [logged("asked-fence", "d", "a")])
     assert (incident.kind, incident.action.action) == ("node-lost", confirm_off("e"))
+
+
+@pytest.mark.parametrize(("error", "confirms"), [("", False), ("no answer", True)])
+def test_lost_owner_in_maintenance_is_to_be_fenced_if_its_device_works(error: str, confirms: bool) -> None:
+    status = status_with_lost_nodes(list("abc"), {"b": 1000.0})
+    group = status.groups[0].name
+    alarm = raised("maintenance-owner-lost", group, "a", node="b", group=group)
+    device = FenceDeviceStatus(node="b", agent="fence_x", checked_at=900.0, error=error)
+    incident, *_ = list_incidents(replace(status, alarms=[*status.alarms, alarm], fence_devices=[device]))
+    assert incident.action.action == Action(verb="fence", node="b", confirm_off=confirms)
+
+
+def test_peers_that_only_a_fenced_node_has_lost_are_not_blamed() -> None:
+    events = [logged("peer-lost", node, "a") for node in "bcd"]
+    events += [logged("peer-lost", "d", "b"), logged("fenced", "a", "b", at=1005.0)]
+    assert find_node_losses(events).keys() == {"a", "d"}
 
 
 def test_confirmation_outlasts_the_fencing_that_it_cancels() -> None:
