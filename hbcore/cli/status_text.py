@@ -172,10 +172,11 @@ def _format_partitions(status: ClusterStatus, colorize: Colorizer) -> list[str]:
 
 
 def _format_fencing(status: ClusterStatus) -> str:
-    """Return how many nodes have a fence device that is not failing."""
+    """Return how many servers have a fence device that is not failing. A witness needs none."""
     if status.fence_devices:
-        working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in status.nodes)
-        return f"{working}/{len(status.nodes)}"
+        servers = [node for node in status.nodes if not node.witness]
+        working = sum(get_fencing_state(status, node) in ("ok", "unknown") for node in servers)
+        return f"{working}/{len(servers)}"
     return format_message("show-fencing-off")
 
 
@@ -349,6 +350,8 @@ def _format_fencing_state(state: str, risk: Risk | None) -> str:
 
 
 def _list_node_notes(status: ClusterStatus, node: NodeStatus) -> Iterator[str]:
+    if node.witness:
+        yield format_message("show-witness")
     yield from (reason.text for reason in node.reasons)
     if node.failures:
         yield _format_failures(node.failures)

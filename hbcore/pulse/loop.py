@@ -353,7 +353,10 @@ class PulseLoop:
         return any(peer.echo_ns > oldest_ns and not peer.left for peer in self._core.peers.values())
 
     def _fail_hot_restart(self, restart: HotRestart, code: str) -> None:
-        self._log("reload-failed-systemd" if restart.managed else code, "error")
+        if not restart.managed or code != "reload-failed":  # that message says that the old hbcored keeps running
+            self._log(code, "error")
+        if restart.managed:
+            self._log("reload-failed-systemd", "error")
         self._abort_hot_restart(restart)
 
     def _request_handover(self, now: int) -> None:

@@ -280,7 +280,7 @@ MESSAGES: dict[str, str] = {
     "undo-config-changed": "Version {version} cannot be undone, because the configuration has changed since. See "
     "`hbctl config history`, and restore a version with `hbctl config rollback N`.",
     "no-version": "There is no configuration version {number} in {path}. See `hbctl config history`.",
-    "version-external": "(created outside hbctl)",
+    "version-external": "(taken from the files)",
     "version-intermediate": "{command} (intermediate step)",
     "version-edited-manually": "The configuration in {path} has since been changed outside hbctl.",
     "version-none": "hbctl has not changed the configuration in {path} yet.",
@@ -354,6 +354,7 @@ MESSAGES: dict[str, str] = {
     "group-exclusive": "exclusive",
     "group-non-exclusive": "non-exclusive",
     "show-exclusivity": "{exclusivity}: {text}",
+    "show-witness": "witness: votes, but runs no groups",
     "show-stopped-by-operator": "stopped by an operator",
     "show-by": "by {user}",
     "show-until": "until {time}",

@@ -139,8 +139,8 @@ HA_CF = {
     "hostname-not-set": "the hostname is not set ({node}): run hostnamectl set-hostname NAME with this node's name "
     "from ha.cf ({nodes})",
     "device-at-suffix": "the @ suffix shown by `ip link` is not part of the interface name: use {device}",
-    "hostname-not-listed": "hostname {node} is not among the nodes in ha.cf ({nodes}): list {node} there, or change "
-    "the hostname (hostnamectl set-hostname NAME)",
+    "hostname-not-listed": "hostname {node} is not among the nodes in ha.cf ({nodes}): set one of those with "
+    "`hostnamectl set-hostname NAME`. A new node joins with `hbctl node add` on a member",
     "ping-is-node": "{value} is a cluster node, but a ping node must be outside the cluster: use the router's address",
     "ping-is-peer": "{value} is a node's address (line {other}), but a ping node must be outside the cluster: use the "
     "router's address",

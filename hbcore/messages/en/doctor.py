@@ -99,8 +99,7 @@ MESSAGES: dict[str, str] = {
     "fix-init": "copy it from another node, or create a new configuration: hbctl config init {config} --peer NAME",
     "fix-root": "run again as root",
     "fix-install-like-peer": "{other} has it installed: install the same package, or copy {kind} from that node",
-    "fix-name": "hostnamectl set-hostname NAME, using a name from the `node` lines in ha.cf; or add this host's name "
-    "to them",
+    "fix-name": "hostnamectl set-hostname NAME, using a name from the `node` lines in ha.cf",
     "fix-uname": "hostnamectl set-hostname {node}; or unset HBCORE_NODE",
     "fix-key": "hbctl cluster rotate-key",
     "fix-mode": "chmod 600 {location}",
@@ -134,7 +133,8 @@ MESSAGES: dict[str, str] = {
     "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
     "fix-unchecked-daemon": "run as root or as a member of the haclient group",
     "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
-    "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
+    "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or run `hbctl node add {node}` if it is a "
+    "new node",
     "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",
     "fix-account-user-differs": "on {other}: stop the processes of {name}, run `usermod -u {id} {name}`, then chown "
     "its local files",

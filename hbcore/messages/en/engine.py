@@ -251,7 +251,7 @@ MESSAGES: dict[str, str] = {
     "why-peer-not-ready": "{peer} is not ready to run it yet",
     "why-peer-isolated": "{peer} cannot reach ping target {ping_target}",
     "why-failback": "preferred node {preferred_node} is back",
-    "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
+    "why-failback-off": "failback to {preferred_node} is manual: use `hbctl group move`",
     "why-failback-after-start": "fails back to {preferred_node} once it has finished starting",
     "why-failback-waits": "waits before failing back, to be sure that {preferred_node} stays up",
     "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
@@ -708,9 +708,9 @@ MESSAGES: dict[str, str] = {
     ),
     "reload-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl config check` and the "
     "log",
-    "reload-failed-systemd": "the new hbcored failed to start, so systemd is stopping the old one and its services. "
-    "`hbctl config check` shows the error. Next time use `hbctl system reload`, which keeps the old hbcored running "
-    "if the new one fails",
+    "reload-failed-systemd": "the new hbcored could not take over, so systemd is stopping the old one and its "
+    "services: see the preceding event and `hbctl config check`. Next time use `hbctl system reload`, which keeps "
+    "the old hbcored running if the new one fails",
     "reload-process-died": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
     "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl system "
     "reload`",

@@ -161,8 +161,8 @@ MESSAGES: dict[str, str] = {
     "check-trying": "Trying check {check}",
     "check-not-tried": "check {check} cannot be tried first, because its service or address is not running yet, is "
     "restarted or is in maintenance",
-    "check-trial-failed": "Check {check} fails on {node}, so nothing was changed. Correct the check, or use hbctl "
-    "with --force, which may restart or move the service. The result: {output}",
+    "check-trial-failed": "Check {check} fails on {node}, so nothing was changed. Repair the service or correct "
+    "the check, or use hbctl with --force, which may restart or move the service. The result: {output}",
     "check-trial-impossible": "Check {check} could not be tried on {node}, so nothing was changed. Repeat the command, "
     "or use hbctl with --force to skip the trial. The cause: {reason}",
     "check-no-target": "Specify what to check, with one of: {options}.",

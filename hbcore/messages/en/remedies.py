@@ -31,8 +31,8 @@ MESSAGES: dict[str, str] = {
     "remedy-why-takeover-scheduled": "To fail over now: `hbctl group start {group}`",
     "remedy-why-waits-for-fencing": "Verify that it is off, then run `hbctl fence confirm {previous_owner}`",
     "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
-    "remedy-maintenance-owner-lost": "Start hbcored on {node}. If the machine is off, a failover needs `hbctl fence "
-    "confirm` and `hbctl maintenance off`",
+    "remedy-maintenance-owner-lost": "Start hbcored on {node}. For a failover, fence it or confirm that it is off, "
+    "then run `hbctl maintenance off`",
     "remedy-pcmk-alarm-unclean": "If you are sure that {node} is powered off: `hbctl fence confirm {node}`",
     "remedy-pcmk-alarm-unclean-alive": "Run `systemctl status pacemaker` on {node}",
     "remedy-pcmk-alarm-not-fenced": "Find the cause with `stonith_admin --history {node}`. Use `hbctl fence confirm` "

@@ -27,6 +27,7 @@ from hbcore.api.schema.status import (
 from hbcore.cli import render
 from hbcore.cli.operate.status import diff_statuses, parse_time_option
 from hbcore.cli.status_text import format_group_details, format_status
+from hbcore.messages import format_message
 from hbcore.messages.time_format import format_estimate
 from tests.support.api.memory_backend import sample_status
 
@@ -170,6 +171,15 @@ def test_summary_hides_no_alarm_failure_or_override() -> None:
     assert "CRITICAL" in verdict and "fencing 0/2" in verdict and status.short_names[second.name] in lines[-1]
     for text in ("PEER ALARM", "LINK ERROR", "CHECK OUTPUT", "FENCE ERROR", "PIN REASON", "httpd: failed, 3 failures"):
         assert any(text in line for line in lines), text
+
+
+def test_witness_is_marked_and_does_not_lack_a_fence_device() -> None:
+    status = sample_status()
+    devices = [FenceDeviceStatus(node=node.name, agent="fence_x", checked_at=NOW) for node in status.nodes]
+    witness = replace(status.nodes[1], name="third", witness=True)
+    verdict, *lines = format_status(replace(status, nodes=[*status.nodes, witness], fence_devices=devices), PLAIN, 0.0)
+    assert "fencing 2/2" in verdict
+    assert sum(format_message("show-witness") in line for line in lines) == 1
 
 
 def test_half_of_two_nodes_is_not_shown_as_a_quorum() -> None:
