@@ -15,14 +15,14 @@ A, B = NAMES
 
 
 @cached_state
-def two_groups(preferred: str = B) -> TwoNodeSim:
+def two_groups(preferred: str = B, *, exclusive: bool = True) -> TwoNodeSim:
     """Return a running pair with two groups.
 
-    `web` has an address and a script, and prefers node1. `job` is an exclusive group with one script, and prefers
-    `preferred`.
+    `web` has an address and a script, and prefers node1. `job` has one script, is exclusive by default, and
+    prefers `preferred`.
     """
     other = A if preferred == B else B
-    job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), exclusive=True)
+    job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), exclusive=exclusive)
     web = two_node_config()
     sim = TwoNodeSim(replace(web, groups=(*web.groups, job)))
     sim.boot(0)

@@ -131,8 +131,9 @@ def test_stop_without_quorum_is_pending() -> None:
     assert result(command) == ("done", set())
 
 
-def test_cleanup_after_a_stop_by_hand_leaves_no_failure() -> None:
-    sim = two_groups()
+@pytest.mark.parametrize("exclusive", [True, False])
+def test_cleanup_after_a_stop_by_hand_leaves_no_failure(exclusive: bool) -> None:
+    sim = two_groups(exclusive=exclusive)
     sim.nodes[1].fails = {"stop cron"}
     sim.run(0.1)
     execute(sim.world.machines[0], "group-stop", group="job")
