@@ -80,5 +80,5 @@ def test_addresses_become_links(tmp_path: Path, capsys: pytest.CaptureFixture[st
 
 def test_crm_on_points_to_the_pacemaker_guide(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(write_cluster(tmp_path, GROUP, ha_cf="crm on"), tmp_path / "out") == 1
-    error, guide = capsys.readouterr().err, "docs/reference/pacemaker.md"
+    error, guide = capsys.readouterr().err, "docs/guide/pacemaker.md"
     assert "ha.cf:4" in error and guide in error and (ROOT / guide).exists()
