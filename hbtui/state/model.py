@@ -205,9 +205,14 @@ class AppModel(Struct):
         return status.short_names.get(node, node) if status else node
 
     def history_peers(self) -> list[str]:
-        """Return up to two other nodes, online or not, whose history can fill gaps in that of the connected node."""
+        """Return up to two other servers, online or not, whose history can fill gaps in that of the connected node.
+
+        A witness is left out, because it is less trusted and could answer without end.
+        """
         status = self.store.sources[self.source.target].status
-        return [node.name for node in status.nodes if node.name != status.node][:2] if status is not None else []
+        if status is None:
+            return []
+        return [node.name for node in status.nodes if node.name != status.node and not node.witness][:2]
 
     def shorten_names(self, text: str) -> str:
         """Replace the node names in a message with their short forms."""

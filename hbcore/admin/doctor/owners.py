@@ -70,7 +70,8 @@ def look_up_accounts(kind: AccountKind, keys: Sequence[str]) -> list[Account]:
     result = asyncio.run(run_process(argv, TIMEOUT_S, max_stdout=MAX_OUTPUT_BYTES))
     if result.returncode not in _GETENT_EXIT_CODES:
         raise ControlError("no-response", target="getent", seconds=f"{TIMEOUT_S:g}")
-    entries = (line.split(":") for line in result.stdout.decode("utf-8", "replace").splitlines())
+    # Split the bytes, because a user can put Unicode line separators into the GECOS field with chfn(1).
+    entries = (line.decode("utf-8", "replace").split(":") for line in result.stdout.split(b"\n") if line)
     return [Account(kind, fields[0], int(fields[2])) for fields in entries]
 
 

@@ -20,6 +20,7 @@ IncidentView = Literal["", "logs", "events", "links", "fencing"]
 Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "redundancy", "group"]
 
 INCOMPATIBLE_VERSION = "alarm-incompatible-version"
+NODE_NOT_SEEN = "alarm-node-not-seen"
 # Problem codes for a group that should be running but is not confirmed to be.
 GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"

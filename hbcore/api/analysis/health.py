@@ -22,6 +22,7 @@ from hbcore.api.analysis.alarms import (
     GROUP_OWNER_LOST,
     GROUP_PENDING,
     INCOMPATIBLE_VERSION,
+    NODE_NOT_SEEN,
     get_alarm_kind,
 )
 from hbcore.api.schema.base import TextStruct
@@ -132,10 +133,12 @@ def _choose_maintenance_code(status: ClusterStatus, group: GroupStatus) -> str:
 def may_run_elsewhere(status: ClusterStatus, group: GroupStatus) -> bool:
     """True if the group is down on a side that cannot tell whether the other nodes run it.
 
-    That side has no quorum, or cannot read their heartbeats.
+    That side has no quorum, cannot read their heartbeats, or is one node of a pair that has not seen the other.
     """
     if not group.is_down or group.state != "stopped":
         return False
+    if len(status.nodes) == 2 and any(alarm.code == NODE_NOT_SEEN for alarm in status.alarms):
+        return not any(node.is_declared_off for node in status.nodes)
     if status.quorum.quorate and all(alarm.code != INCOMPATIBLE_VERSION for alarm in status.alarms):
         return False
     return any(node.contact in ("lost", "never", "one-way") and not node.witness for node in status.nodes)

@@ -24,6 +24,7 @@ from hbcore.api.analysis.alarms import (
     CAUSES,
     GROUP_OWNER_LOST,
     INCOMPATIBLE_VERSION,
+    NODE_NOT_SEEN,
     UNAVAILABLE_CODES,
     AlarmKind,
     Cause,
@@ -1002,7 +1003,7 @@ class _Narrator:
         if self._has_sign_of_life():
             return "partition"
         is_unseen = self._codes.isdisjoint(("alarm-lost-node", "alarm-lost-node-quorum"))
-        return "node-not-seen" if is_unseen and "alarm-node-not-seen" in self._codes else "node-lost"
+        return "node-not-seen" if is_unseen and NODE_NOT_SEEN in self._codes else "node-lost"
 
     @cached_property
     def _silent_nodes(self) -> list[str]:

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from hbcore.host.storage import atomic_file
 from hbcore.model.config import ConfigVersion
@@ -135,6 +135,10 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True):
         if is_second_step or previous.number >= self.number:
             return replace(self, parent_number=previous.parent_number)
         return replace(self, parent_number=previous.number)
+
+
+class _ForeignVersion(StoredVersion, frozen=True, kw_only=True):
+    overrides: Any = ()  # in the format of another wire version
 
 
 class StoreSnapshot(msgspec.Struct, frozen=True):
@@ -248,11 +252,18 @@ class VersionStore:
         return signature
 
     def read_version(self, number: int) -> StoredVersion | None:
-        """Return a stored version, or None if it is missing or unreadable."""
-        try:
-            return atomic_file.read(self.get_path(number), FORMAT, StoredVersion)
-        except atomic_file.StateFileError:
-            return None
+        """Return a stored version, or None if it is missing or unreadable.
+
+        Overrides that an incompatible build has written are dropped, as those of the state file are. The files must
+        survive such an upgrade, or hbcored would start with an older version and take the later groups for new ones.
+        """
+        path = self.get_path(number)
+        with contextlib.suppress(atomic_file.StateFileError):
+            return atomic_file.read(path, FORMAT, StoredVersion)
+        with contextlib.suppress(atomic_file.StateFileError):
+            if foreign := atomic_file.read(path, FORMAT, _ForeignVersion):
+                return StoredVersion(**asdict(foreign) | {"overrides": ()})
+        return None
 
     def list_versions(self) -> list[StoredVersion]:
         """Return the stored versions, newest first, skipping unreadable ones."""

@@ -51,7 +51,8 @@ MESSAGES: dict[str, str] = {
     "script-no-status": "{path} printed its usage instead of a status",
     "no-disk-space": "no space left on {paths}",
     "script-failed": "{output} ({path} {operation}: exit code {exit})",
-    "script-failed-silent": "{path} {operation} failed with exit code {exit} and no output",
+    "script-failed-silent": "{path} {operation} failed with exit code {exit} and no output (see also the logfile in "
+    "ha.cf)",
     "script-unclear": "{output} ({path} {operation}: exit code {exit}, state unknown)",
     "script-unclear-silent": "{path} {operation} returned exit code {exit} and no output, so the state is unknown",
     "script-signaled": "{output} ({path} {operation} was terminated by a signal: exit code {exit}. A script that calls "

@@ -244,7 +244,7 @@ MESSAGES: dict[str, str] = {
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {reason}",
     "review-partly-written": "The change is committed on {done} and takes effect there, but {node} has not accepted "
     "it: {reason}",
-    "review-rejected-by-peer": "Nothing was written: {node} rejected the change. {reason}",
+    "review-rejected-by-peer": "Nothing was written: {node} did not accept the change. {reason}",
     "config-load-timeout": "{node} did not load the new configuration within {seconds} s. Check `hbctl events`.",
     "draft-invalid": "Invalid request: {reason}",
     "config-changed-by": "The configuration on that node was changed by {by}: {command}",

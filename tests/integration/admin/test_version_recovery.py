@@ -6,6 +6,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -25,8 +26,14 @@ from hbcore.api.schema.status import VersionRef
 from hbcore.cli import hbcored
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.daemon.api.config_worker import SyncRequest, store_prepared
-from hbcore.host.storage import node_state
-from hbcore.host.storage.config_versions import ConcurrentChangeError, StoredVersion, VersionStore, select_shared
+from hbcore.host.storage import atomic_file, node_state
+from hbcore.host.storage.config_versions import (
+    FORMAT,
+    ConcurrentChangeError,
+    StoredVersion,
+    VersionStore,
+    select_shared,
+)
 from hbcore.lvs.config_watcher import LvsConfigWatcher
 from hbcore.model.config import ConfigVersion
 from hbcore.model.config_sync import SyncAction, SyncStep
@@ -59,6 +66,16 @@ def commit_change(store: VersionStore) -> ConfigVersion:
     version = store.read_committed().derive({**files, "haresources": b"n1 10.0.0.2/24/lo\n"}, 2.0)
     store.commit([version], files)
     return version.ref
+
+
+def test_version_survives_an_upgrade_that_cannot_read_its_overrides(store: VersionStore) -> None:
+    committed = commit_change(store)
+    fields = msgspec.to_builtins(store.read_committed())
+    fields["overrides"] = [{"kind": "identity", "subject": "a1", "value": "b2", "version": 1}]  # wire version 2
+    atomic_file.write(store.get_path(committed.number), FORMAT, fields)
+    assert store.find_damaged_number() == 0
+    assert store.read_committed().ref == committed
+    assert store.read_committed().overrides == ()
 
 
 @pytest.mark.parametrize("is_edited", [False, True])

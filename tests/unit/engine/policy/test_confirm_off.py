@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hbcore.api.analysis.health import may_run_elsewhere
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.model.config import ClusterConfig
 from hbcore.model.events import NodeListMismatch
 from hbcore.model.override import FencingOverride, OffOverride, OffProof
@@ -165,6 +168,14 @@ def test_node_that_boots_alone_starts_no_database_without_an_operator(
     assert sim.node(number).run_command("fence", peer) == ""
     sim.world.run(2)
     assert nodes_running(sim) == [f"node{number}"]
+
+
+def test_node_that_boots_alone_does_not_claim_that_the_database_is_down() -> None:
+    sim = boot_alone(database_config(2), 2)
+    machine = sim.node(2)
+    assert machine.engine is not None
+    status = build_status(machine.engine, StatusInputs(), machine.now)
+    assert may_run_elsewhere(status, status.groups[0])
 
 
 @pytest.mark.system
