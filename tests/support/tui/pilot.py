@@ -8,12 +8,14 @@ import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 from msgspec import Struct
 from rich.cells import cell_len
 from textual import events
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
+from textual.worker import Worker, WorkerState
 
 from hbcore.api.schema.base import Role
 from hbcore.api.schema.status import ClusterStatus
@@ -119,6 +121,21 @@ class TuiDriver(Struct):
 
 
 @contextlib.asynccontextmanager
+async def run_app(app: HbApp, size: tuple[int, int]) -> AsyncIterator[Pilot[Any]]:
+    """Run the app headless. At the end, raise the first error of a background worker, which the app itself ignores."""
+    errors: list[BaseException] = []
+
+    def note_error(message: object) -> None:
+        if isinstance(message, Worker.StateChanged) and message.state is WorkerState.ERROR and message.worker.error:
+            errors.append(message.worker.error)
+
+    async with app.run_test(size=size, message_hook=note_error) as pilot:
+        yield pilot
+    if errors:
+        raise errors[0]
+
+
+@contextlib.asynccontextmanager
 async def running_tui(
     size: tuple[int, int] = WIDE,
     status: ClusterStatus | None = None,
@@ -134,7 +151,7 @@ async def running_tui(
         cluster = FakeCluster(status or healthy_status(), step_s)
         async with serving(cluster, socket):
             app = HbApp([str(socket)], role=role, keys=keys, glyphs=glyphs)
-            async with app.run_test(size=size) as pilot:
+            async with run_app(app, size) as pilot:
                 driver = TuiDriver(app, pilot, cluster, socket)
                 await driver.until(lambda: app.model.status is not None)
                 app.repaint()

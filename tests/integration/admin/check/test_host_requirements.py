@@ -52,7 +52,8 @@ def run_check(directory: Path, *arguments: str, net: bool = False) -> tuple[int,
 
 def run_hbcored(base_dir: Path, files: dict[str, str]) -> tuple[int, str, list[str]]:
     state, runtime = base_dir / "state", base_dir / "run"
-    config = write_config(base_dir / "ha.d", {**files, "ha.cf": f"{files['ha.cf']}logfile {base_dir}/ha-log\n"})
+    ha_cf = files["ha.cf"].replace("/var/log", str(base_dir))
+    config = write_config(base_dir / "ha.d", {**files, "ha.cf": ha_cf})
     result = run_as_node1(
         "hbcore.cli.hbcored", "--config", str(config), "--state", str(state), "--runtime", str(runtime)
     )

@@ -34,6 +34,7 @@ from hbtui.views.glyphs import UNICODE
 from hbtui.widgets.live_table import LiveTable
 from screens.app import HbApp
 from tests.support.paths import ROOT
+from tests.support.tui.pilot import run_app
 from tests.support.tui.snapshots.cluster import NODES, NOW, ShopNode, State
 from tests.support.tui.snapshots.hosts import FakeProvisionSession, write_keepalived_files
 from tests.support.tui.snapshots.text_format import format_snapshot
@@ -175,7 +176,7 @@ async def _run_tour(
         app = HbApp(targets, glyphs=UNICODE, user_settings=TuiSettings(theme=theme))
         app.model.clock = clock.monotonic
         recorder = Recorder(app, tour.state, format_screen)
-        async with app.run_test(size=tour.size), asyncio.timeout(TIMEOUT_S):
+        async with run_app(app, tour.size), asyncio.timeout(TIMEOUT_S):
             await recorder.settle()
             for _ in range(4):  # enough statuses to confirm a partition and to begin the sparklines
                 clock.now += BUCKET_S / 4
