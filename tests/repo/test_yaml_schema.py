@@ -63,7 +63,7 @@ def test_published_schema_is_what_hbctl_prints() -> None:
 
 @pytest.mark.needs("/usr/bin/jsonschema")
 def test_validator_accepts_the_documented_examples_and_rejects_invalid_files() -> None:
-    pages = [*(ROOT / "docs/guide").glob("*.md"), ROOT / "docs/reference/hbcore.yaml.md"]
+    pages = [*ROOT.glob("docs/guide/*.md"), *ROOT.glob("docs/reference/*.md")]
     blocks = [
         token.content for page in pages for token in MarkdownIt().parse(page.read_text()) if token.type == "fence"
     ]
