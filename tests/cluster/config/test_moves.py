@@ -99,6 +99,21 @@ def test_manual_group_keeps_its_node_and_its_dependent_with_a_new_address() -> N
         assert list_running(c) == ["node2"]
 
 
+@pytest.mark.system
+def test_manual_group_without_a_home_does_not_become_new_with_a_new_address() -> None:
+    with start_pair(f"groups: {{{VIP}: {{name: db, failback: manual}}}}\n") as c:
+        run(c, "standby node1 --yes")
+        run(c, "online node1 --yes")
+        run(c, "group stop db --yes")
+        run(c, "group edit db --failover manual --yes")
+        run(c, f"group edit db --set {VIP} 192.168.100.102/24 --yes")
+        (message,) = run(c, "group start db --yes", code=1)["result"]["messages"]
+        assert message["code"] == "why-no-home"
+        assert list_running(c) == []
+        run(c, "group move db node2 --yes")
+        assert list_running(c) == ["node2"]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("is_abandoned", [False, True])
 def test_interruption_between_the_versions_is_critical_until_an_operator_continues(is_abandoned: bool) -> None:
