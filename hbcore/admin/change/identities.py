@@ -15,7 +15,6 @@ from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import GroupDef
 from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
 from hbcore.model.omission import derive_omissions
 from hbcore.model.override import HomeOverride, Override, Tombstone
@@ -94,20 +93,19 @@ def derive_overrides(
         returns=undo.list_returns(changes),
     )
     planner.apply_overrides(overrides, plan, now_s, author)
-    _mark_missing_homes(overrides, old, predecessors)
+    _mark_missing_homes(overrides, predecessors)
     restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
     return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
 
 
-def _mark_missing_homes(overrides: OverrideSet, old: Sequence[GroupDef], predecessors: Mapping[str, str]) -> None:
-    """Give a tombstone to each group with manual failover that has no home, and whose first resource changes.
+def _mark_missing_homes(overrides: OverrideSet, predecessors: Mapping[str, str]) -> None:
+    """Give a tombstone to each group that has no home, and whose first resource changes.
 
-    The engine knows only by the first resource that a group has run before. It would take the group for a new one, and
-    start it on its preferred node. The tombstone has the lowest version, so a home that this node lacks outranks it.
+    The engine knows only by the first resource that a group has run before. If its failover is manual, now or later, it
+    would count as new and start on its preferred node. The tombstone has the lowest version, so any home outranks it.
     """
-    manual = {group.name for group in old if group.has_manual_failover}
     for name, previous in predecessors.items():
-        if previous in manual and name != previous and overrides.get_entry(HomeOverride, name) is None:
+        if name != previous and overrides.get_entry(HomeOverride, name) is None:
             overrides.amend(Tombstone.of(HomeOverride, name))
 
 

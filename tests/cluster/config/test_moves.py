@@ -100,13 +100,15 @@ def test_manual_group_keeps_its_node_and_its_dependent_with_a_new_address() -> N
 
 
 @pytest.mark.system
-def test_manual_group_without_a_home_does_not_become_new_with_a_new_address() -> None:
+@pytest.mark.parametrize("is_one_edit", [False, True])
+def test_manual_group_without_a_home_does_not_become_new_with_a_new_address(is_one_edit: bool) -> None:
     with start_pair(f"groups: {{{VIP}: {{name: db, failback: manual}}}}\n") as c:
         run(c, "standby node1 --yes")
         run(c, "online node1 --yes")
         run(c, "group stop db --yes")
-        run(c, "group edit db --failover manual --yes")
-        run(c, f"group edit db --set {VIP} 192.168.100.102/24 --yes")
+        if not is_one_edit:
+            run(c, "group edit db --failover manual --yes")
+        run(c, f"group edit db --failover manual --set {VIP} 192.168.100.102/24 --yes")
         (message,) = run(c, "group start db --yes", code=1)["result"]["messages"]
         assert message["code"] == "why-no-home"
         assert list_running(c) == []
