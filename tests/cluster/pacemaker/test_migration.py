@@ -1,4 +1,4 @@
-"""`hbctl cluster migrate pacemaker` with the tutorial's group under client writes, and with a witness."""
+"""Migrate a running cluster to Pacemaker while a client writes, and migrate a cluster that has a witness."""
 
 from __future__ import annotations
 
