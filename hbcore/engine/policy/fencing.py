@@ -36,7 +36,7 @@ from hbcore.engine.state import ACTIVE_STATES, EngineState, definition_differs
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
 from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
-from hbcore.model.heartbeat import Connectivity, OwnershipState
+from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
 from hbcore.model.override import FencingOverride, IgnoreArpOverride, NoSbdOverride, OffOverride, OffProof, Tombstone
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
@@ -609,16 +609,24 @@ def is_peer_down_elsewhere(state: EngineState, device: str, now_ns: int) -> bool
     return answers - {None} == {False}
 
 
+def _counts_as_held(ownership: OwnershipState, run_state: GroupRunState) -> bool:
+    """True if a group counts in a fence race. Both nodes must judge by the same fields of a heartbeat.
+
+    A stopped group keeps its owner, but must not give that node priority over one that serves clients.
+    """
+    return ownership is OwnershipState.HOLDS and run_state is not GroupRunState.STOPPED
+
+
 def _list_held_groups(state: EngineState) -> list[Group]:
     """Return the groups that need fencing and that this node's heartbeats report as held."""
-    groups = state.groups.values()
-    return [group for group in groups if state.needs_off_proof(group) and group.ownership_state is OwnershipState.HOLDS]
+    groups = filter(state.needs_off_proof, state.groups.values())
+    return [group for group in groups if _counts_as_held(group.ownership_state, group.lifecycle.run_state)]
 
 
 def _count_peer_groups(state: EngineState, peer: PeerView) -> int:
     """Return how many groups that need fencing the peer last reported as held."""
     reports = (peer.group_report(group.wire_id) for group in state.groups.values() if state.needs_off_proof(group))
-    return sum(report is not None and report.ownership is OwnershipState.HOLDS for report in reports)
+    return sum(report is not None and _counts_as_held(report.ownership, report.state) for report in reports)
 
 
 def _track_held_groups(state: EngineState, peer: PeerView, now_ns: int) -> None:

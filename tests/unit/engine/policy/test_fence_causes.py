@@ -136,7 +136,7 @@ def test_owner_fences_a_lost_peer_only_if_an_untrusted_reply_prevents_its_start(
     cluster.run(GRACE_MS)
     if not is_running:
         cluster.command(CommandVerb.START, group=DATABASE)
-    cluster.run(GRACE_MS + 1000)
+    cluster.run(2 * GRACE_MS + 1000)  # neither node runs a group, so the next turn of node1 is turn 2
     assert cluster.fenced == fenced
 
 

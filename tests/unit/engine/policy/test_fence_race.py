@@ -166,6 +166,15 @@ def test_deaf_peer_that_runs_a_database_is_no_standby() -> None:
     assert run_turns(start_with_deaf_standby(build_fenced(groups=2)), 1) == [(1, "node2", FenceCause.SILENT)]
 
 
+def test_deaf_peer_whose_database_is_stopped_is_a_standby() -> None:
+    sim = start(build_fenced(groups=2))
+    assert sim.node(1).run_command("group-stop", group="mysqld1") == ""
+    sim.world.run(2)
+    assert get_state(sim, 2).groups["mysqld1"].is_owner
+    sim.world.network.heartbeats_cut.add((DEVICE, 0, 1))
+    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
+
+
 def test_standby_that_has_never_heard_the_owner_is_not_fenced() -> None:
     sim = start_with_deaf_standby()
     sim.node(2).power_off()
