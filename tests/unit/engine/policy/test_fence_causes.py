@@ -131,6 +131,7 @@ def test_owner_fences_a_lost_peer_only_if_an_untrusted_reply_prevents_its_start(
     cluster = settle(config, "node1")
     if not is_running:
         cluster.command(CommandVerb.STOP, group=DATABASE)
+        cluster.run(DEADTIME_MS)  # the peer learns of the stop
     cluster.silence("node2")
     cluster.peers["node2"].answers_for = {VIP}
     cluster.run(GRACE_MS)
