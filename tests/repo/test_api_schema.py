@@ -98,12 +98,13 @@ def test_additions_are_compatible() -> None:
     assert find_breaking_changes(export_schema(), new) == []
 
 
-def test_export_refuses_a_breaking_schema_only_from_version_1(tmp_path: Path) -> None:
+def test_export_refuses_a_breaking_schema(tmp_path: Path) -> None:
     old = copy.deepcopy(export_schema())
     old["types"]["NodeStatus"]["properties"]["mood"] = {"type": "string"}
     path = tmp_path / "api.json"
     path.write_text(json.dumps(old))
-    assert main([str(path)], "1.0.0") == 1
+    assert main([str(path)]) == 1
     assert json.loads(path.read_text()) == old
-    assert main([str(path)], "1.0.0rc1") == 0
+    path.unlink()
+    assert main([str(path)]) == 0
     assert find_breaking_changes(json.loads(path.read_text()), export_schema()) == []

@@ -108,7 +108,7 @@ def test_make_golden_refuses_an_incompatible_change_until_the_version_is_raised(
 
 def test_no_stable_name_was_removed() -> None:
     recorded, names = golden_lines(INTERFACES_FILE), interfaces.collect_names()
-    assert interfaces.find_removed(recorded, names) == [], "before version 1.0, run `make golden`"
+    assert interfaces.find_removed(recorded, names) == [], "see docs/reference/stability.md"
     names["hbctl status"].remove("--json")
     assert interfaces.find_removed(recorded, names) == ["hbctl status: --json"]
 

@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 
-from hbcore import __version__
 from hbcore.api.methods import METHODS, NOTIFICATIONS
 from hbcore.api.schema.protocol import API_VERSION, RpcError, ServerHello
 
@@ -123,15 +122,14 @@ def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str
     return names
 
 
-def main(argv: list[str], release: str = __version__) -> int:
-    """Print the schema, or write it to the given file. From the final 1.0.0 on, refuse to write a breaking change."""
+def main(argv: list[str]) -> int:
+    """Print the schema, or write it to the given file. Refuse to write a breaking change."""
     text = json.dumps(export_schema(), indent=1, ensure_ascii=False) + "\n"
     if not argv:
         sys.stdout.write(text)
         return 0
     path = Path(argv[0])
-    is_stable = path.exists() and not release.startswith("1.0.0rc")
-    if is_stable and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
+    if path.exists() and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
         sys.stderr.writelines(
             f"{line}\n"
             for line in [
