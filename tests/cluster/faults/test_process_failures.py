@@ -265,8 +265,10 @@ def test_hung_daemon_causes_failover_after_five_seconds(c: Cluster, thawed_after
         assert_nothing_lost(c.report(hung))
         c.wait_served(by="node2", timeout=15)
         report = c.report(hung)
-        assert report["echo"]["ms"] < 2000 and 4 < report["echo"]["to"] - hung < 8, report
-        print(f"taken over {report['echo']['to'] - hung:.2f} s after it hung, silent for {report['echo']['ms']} ms")
+        # Pulse releases the group, so the takeover need not be the longest gap that the client sees.
+        takeover_s = report["owners"][-1]["from"] - hung
+        assert report["echo"]["ms"] < 2000 and 4 < takeover_s < 8, report
+        print(f"taken over {takeover_s:.2f} s after it hung, silent for {report['echo']['ms']} ms")
         if thawed_after:
             time.sleep(max(0.0, hung + thawed_after - time.monotonic()))
             c.kill("node1", "daemon", "CONT")
