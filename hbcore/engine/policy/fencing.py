@@ -283,6 +283,8 @@ def _is_deaf_standby(state: EngineState, peer: PeerView, group: Group, now_ns: i
         return False
     if group.definition.has_manual_failover:
         return False  # the standby would not fence this node, and may have the replica
+    if _get_fencer(state, state.node_name) == peer.name:
+        return False  # it took this turn while it still ran a group, and both nodes would be powered off
     if peer.echo_age_ns(state.encode_vote(state.node_name) - 1) < state.lease.deadtime_ns:
         return False  # it still hears this node, over a link whose round trip exceeds the lease
     if group.phase not in SERVING_PHASES or not has_stable_connectivity(decision_inputs(state, group, now_ns)):

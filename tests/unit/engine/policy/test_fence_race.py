@@ -175,6 +175,18 @@ def test_deaf_peer_whose_database_is_stopped_is_a_standby() -> None:
     assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
 
 
+def test_deaf_peer_that_becomes_a_standby_during_its_turn_is_not_fenced_in_that_turn() -> None:
+    sim = start_with_deaf_standby(build_fenced(groups=2))
+    sim.world.fence_devices_fail = False
+    sim.world.power_off_delay_ns = SECOND
+    sim.world.run(GRACE_S + DELAY_S)
+    assert sim.checker.counts[FenceCause.SILENT] == 1
+    assert sim.node(2).run_command("group-stop", group="mysqld1") == ""
+    sim.world.run(0.9)
+    assert sim.owners("mysqld1") == []
+    assert [entry.node for entry in sim.world.log if entry.code in list(FenceCause)] == ["node2"]
+
+
 def test_standby_that_has_never_heard_the_owner_is_not_fenced() -> None:
     sim = start_with_deaf_standby()
     sim.node(2).power_off()
