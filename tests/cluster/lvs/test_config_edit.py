@@ -94,7 +94,7 @@ def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
     wait_states(pair, "up", "up")
     with Tmux([pair.socket("node1")], NARROW) as tmux:
         tmux.shows("Balancer")
-        tmux.press_until("5", lambda screen: SERVER1 in screen and SERVER2 in screen)
+        tmux.press_until("7", lambda screen: SERVER1 in screen and SERVER2 in screen)
         tmux.open_plan(SERVER1, "d", f"Drain {SERVER1} in")
         tmux.confirm()
         wait_states(pair, "drained", "up")
