@@ -62,8 +62,8 @@ def match_groups(
     # As a new group, it would start on its preferred node instead of its home.
     for group, previous in product(new, old):
         are_unmatched = group.name not in predecessors and previous.name not in predecessors.values()
-        are_manual = group.has_manual_failover and previous.has_manual_failover
-        if are_unmatched and are_manual and group.services & previous.services:
+        is_manual = group.has_manual_failover or previous.has_manual_failover
+        if are_unmatched and is_manual and group.services & previous.services:
             predecessors[group.name] = previous.name
     return GroupMatch(predecessors, conflict)
 

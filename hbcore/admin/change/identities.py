@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -15,6 +15,7 @@ from hbcore.engine.operator.overrides import GROUP_KINDS, OverrideSet
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import FileContents, StoredVersion
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.config import GroupDef
 from hbcore.model.group_identity import GroupMatch, derive_bindings, match_groups, resolve_identities
 from hbcore.model.omission import derive_omissions
 from hbcore.model.override import HomeOverride, Override, Tombstone
@@ -45,19 +46,21 @@ def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, s
 
 
 def list_former_homes(head: StoredVersion, target: StoredVersion) -> tuple[StateChange, ...]:
-    """Return the homes to restore for the deleted groups that a rollback to `target` brings back.
+    """Return the home, which may be unset, of each deleted group that a return to `target` brings back.
 
     As new groups, they would start on their preferred nodes, whose data may be stale.
     """
     groups = parse_draft(target.files).groups
-    existing = {*find_predecessors(head, target), *(group.name for group in parse_draft(head.files).groups)}
+    continued = match_files(head.files, target.files, find_predecessors(head, target)).predecessors
+    existing = {*continued, *(group.name for group in parse_draft(head.files).groups)}
     overrides = read_overrides(head)
     overrides.configure(groups, ())
-    return tuple(
-        StateChange(SettingKind.HOME, group.name, Setting(home.node))
-        for group in groups
-        if group.name not in existing and (home := overrides.get(HomeOverride, group.name))
-    )
+    homes = []
+    for group in groups:
+        if group.name not in existing:
+            home = overrides.get(HomeOverride, group.name)
+            homes.append(StateChange(SettingKind.HOME, group.name, Setting(home.node if home else "")))
+    return tuple(homes)
 
 
 def derive_overrides(
@@ -93,20 +96,31 @@ def derive_overrides(
         returns=undo.list_returns(changes),
     )
     planner.apply_overrides(overrides, plan, now_s, author)
-    _mark_missing_homes(overrides, predecessors)
+    returned = {change.subject for change in changes}
+    for name in _list_groups_with_a_past(old, new, predecessors, returned):
+        if overrides.get_entry(HomeOverride, name) is None:
+            overrides.amend(Tombstone.of(HomeOverride, name))  # with the lowest version, so any home outranks it
     restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
     return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
 
 
-def _mark_missing_homes(overrides: OverrideSet, predecessors: Mapping[str, str]) -> None:
-    """Give a tombstone to each group that has no home, and whose first resource changes.
+def _list_groups_with_a_past(
+    old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str], returned: Collection[str]
+) -> Iterator[str]:
+    """Yield the groups that may have run before, although the engine cannot know that (docs/decisions/0065, rule 3).
 
-    The engine knows only by the first resource that a group has run before. If its failover is manual, now or later, it
-    would count as new and start on its preferred node. The tombstone has the lowest version, so any home outranks it.
+    It knows only by the first resource that a group has had an owner. If the failover of such a group is manual, now or
+    later, it would count as new and start on its preferred node. `returned` has those that an undo or a rollback adds.
     """
-    for name, previous in predecessors.items():
-        if name != previous and overrides.get_entry(HomeOverride, name) is None:
-            overrides.amend(Tombstone.of(HomeOverride, name))
+    resources = (resource for group in old for resource in group.resources)
+    services = {resource.service_id for resource in resources if resource.is_service and not resource.policy.per_node}
+    for group in new:
+        if group.name in predecessors:
+            has_past = predecessors[group.name] != group.name
+        else:
+            has_past = group.name in returned or not services.isdisjoint(group.services)
+        if has_past:
+            yield group.name
 
 
 def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:

@@ -72,7 +72,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
-from hbcore.model.undo import StateChange
+from hbcore.model.undo import SettingKind, StateChange
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
 
@@ -207,19 +207,24 @@ def plan_pacemaker_undo(request: UndoChange, context: AdminContext) -> ChangePla
 
 @plan_change.register
 def plan_rollback(request: RollBack, context: AdminContext) -> ChangePlan:
-    current = context.read_files()
-    homes = identities.list_former_homes(context.store.read_committed(), _get_version(context, request.version))
-    return _plan_version(context, current, request.version, homes)
+    return _plan_version(context, context.read_files(), request.version)
 
 
 def _plan_version(
-    context: AdminContext, current: FileContents, number: int, restore: tuple[StateChange, ...] = ()
+    context: AdminContext, current: FileContents, number: int, recorded: tuple[StateChange, ...] = ()
 ) -> ChangePlan:
-    """Plan to replace the `current` files with those of an earlier version."""
+    """Plan to replace the `current` files with those of an earlier version, and to restore the `recorded` settings."""
+    head = context.store.read_committed()
     target = _get_version(context, number)
+    # A change that was made while hbcored was stopped has recorded no homes.
+    has_home = {change.subject for change in recorded if change.kind is SettingKind.HOME}
+    restore = (
+        *recorded,
+        *(home for home in identities.list_former_homes(head, target) if home.subject not in has_home),
+    )
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
-    predecessors = identities.find_predecessors(context.store.read_committed(), target)
+    predecessors = identities.find_predecessors(head, target)
     if not reverted:
         return plan_file_change(context, current, after, restore=restore, predecessors=predecessors)
     change = HaCfChange(revert=reverted, edits=[build_sync_edit(decode_file(target.files))])

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.cluster.database import AUTHKEYS, HA_CF
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import start_hbcored, until, write_file
+from tests.support.cluster.queries import start_hbcored, stop_hbcored, until, write_file
 from tests.support.daemon.advice import extract_advice
 
 NODES = ("node1", "node2")
@@ -113,6 +113,21 @@ def test_manual_group_without_a_home_does_not_become_new_with_a_new_address(is_o
         assert message["code"] == "why-no-home"
         assert list_running(c) == []
         run(c, "group move db node2 --yes")
+        assert list_running(c) == ["node2"]
+
+
+@pytest.mark.slow
+def test_undo_of_a_removal_from_a_stopped_cluster_restores_the_home() -> None:
+    with start_pair(f"groups: {{{VIP}: {{name: db, failover: manual}}}}\n") as c:
+        run(c, "standby node1 --yes")
+        run(c, "online node1 --yes")
+        for node in NODES:
+            stop_hbcored(c, node)
+        run(c, "group remove db --local --others-stopped --yes")
+        for node in NODES:
+            start_hbcored(c, node)
+        until(lambda: c.hbctl("node1", "health").code == 0 and list_versions(c) == [2, 2], 60)
+        run(c, "undo 2 --yes")
         assert list_running(c) == ["node2"]
 
 

@@ -49,6 +49,7 @@ def test_groups_with_manual_failover_also_match_by_a_service(old: str, new: str,
         [replace(group, takeover_delay_ns=MANUAL_TAKEOVER) for group in parse(layout)] for layout in (old, new)
     )
     assert match_groups(before, after).predecessors == expected
+    assert match_groups(parse(old), after).predecessors == expected
 
 
 def test_known_predecessor_is_not_matched_again() -> None:
