@@ -29,5 +29,7 @@ def describe_last_served(group: GroupStatus) -> dict[str, str]:
 
 def can_test_failover(group: GroupStatus) -> bool:
     """True if `hbctl group test` applies: the group is started, and no other service decides where it runs."""
+    if group.instances:  # a clone has no single node to move
+        return False
     follows_leader = any(reason.code == "why-follows-leader" for reason in group.reasons)
     return group.state == "started" and group.maintenance == "off" and not follows_leader

@@ -166,7 +166,7 @@ def test_takeover_moves_everything_and_undo_returns_it(c: Cluster) -> None:
 
 ROWS_PER_KIND = 2
 # test_pacemaker_tasks.py and test_both_backends.py, in tests/cluster/terminal, apply each of these by keyboard.
-# They only preview group.test, whose request is applied below.
+# They only preview group.test and node.test, whose request is applied below.
 APPLIED_ACTIONS = {
     "node.standby", "node.online", "node.takeover", "node.maintenance", "node.maintenance_off", "node.fence",
     "node.simulate_loss", "cluster.maintenance", "cluster.maintenance_off", "group.move", "group.restart",
@@ -174,7 +174,7 @@ APPLIED_ACTIONS = {
     "group.test", "group.standby", "group.ban", "group.promote", "group.add", "group.edit", "group.remove",
     "resource.disable", "resource.enable", "resource.remove", "fencing.fence", "setting.add", "setting.edit",
     "setting.reset", "alert.add", "alert.test", "alert.edit", "alert.remove", "constraint.add", "constraint.edit",
-    "constraint.remove", "override.clear", "ui.undo",
+    "constraint.remove", "override.clear", "ui.undo", "node.test",
 }  # fmt: skip
 
 
