@@ -137,7 +137,7 @@ def reinstall_on_owner(c: StockCluster) -> None:
 def replace_libraries_on_owner(c: StockCluster) -> None:
     """Reinstall libc, OpenSSL and systemd without maintenance, and let needrestart restart what uses them."""
     old_pids = _read_main_pids(c)
-    with _expect_no_job(c, c.node1, "assert"):
+    with _expect_no_refusal_without_failure(c):
         _reinstall(c, c.node1, SYSTEM_PACKAGES)
         c.run(c.node1, "needrestart -r a")
         _wait_recovered(c)
@@ -479,9 +479,34 @@ def _read_main_pids(c: StockCluster) -> set[str]:
 
 def _count_start_jobs(c: StockCluster, node: Container, result: str) -> int:
     """Count the services' start jobs that have ended with "done", or with "assert" because a gate was closed."""
-    units = " ".join(f"UNIT={service.unit}.service" for service in c.services)
-    query = f"journalctl --quiet --merge --output=cat {units} JOB_TYPE=start JOB_RESULT={result}"
-    return len(node.run(f"journalctl --sync && {query}").splitlines())
+    return sum(_count_starts_of(service, node, result) for service in c.services)
+
+
+def _count_starts_of(service: StockService, node: Container, result: str) -> int:
+    return len(_read_journal(node, f"UNIT={service.unit}.service JOB_TYPE=start JOB_RESULT={result}"))
+
+
+def _count_failures(service: StockService, node: Container) -> int:
+    return sum(f"resource-failed: {service.name}:" in line for line in _read_journal(node, "--unit=hbcored"))
+
+
+def _read_journal(node: Container, selection: str) -> list[str]:
+    return node.run(f"journalctl --sync && journalctl --quiet --merge --output=cat {selection}").splitlines()
+
+
+@contextmanager
+def _expect_no_refusal_without_failure(c: StockCluster) -> Iterator[None]:
+    """Assert that a gate on the owner refuses only a service that the cluster has found failed meanwhile.
+
+    The recovery begins with a stop, which revokes the permit. If hbcored is reloading just then, systemd can reach the
+    second half of an administrator's restart before that stop replaces it.
+    """
+    refusals = {service.name: _count_starts_of(service, c.node1, "assert") for service in c.services}
+    failures = {service.name: _count_failures(service, c.node1) for service in c.services}
+    yield
+    for service in c.services:
+        if _count_failures(service, c.node1) == failures[service.name]:
+            assert _count_starts_of(service, c.node1, "assert") == refusals[service.name], service.name
 
 
 @contextmanager
