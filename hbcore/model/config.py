@@ -511,6 +511,11 @@ class GroupDef(Struct, frozen=True):
         return frozenset(resource.service_id for resource in self.resources if resource.is_service)
 
     @property
+    def movable_services(self) -> frozenset[tuple[str, ...]]:
+        """The `services` that move with the group, unlike those of which every node has its own instance."""
+        return self.services - {resource.service_id for resource in self.resources if resource.policy.per_node}
+
+    @property
     def drbd_resources(self) -> tuple[str, ...]:
         """The names of the DRBD resources that the group promotes."""
         return tuple(resource.drbd_resource for resource in self.resources if resource.drbd_resource)

@@ -63,7 +63,7 @@ def match_groups(
     for group, previous in product(new, old):
         are_unmatched = group.name not in predecessors and previous.name not in predecessors.values()
         is_manual = group.has_manual_failover or previous.has_manual_failover
-        if are_unmatched and is_manual and group.services & previous.services:
+        if are_unmatched and is_manual and group.movable_services & previous.movable_services:
             predecessors[group.name] = previous.name
     return GroupMatch(predecessors, conflict)
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from hbcore.api.errors import make_message
+from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.base import Message
 from hbcore.config.load import parse_draft
 from hbcore.engine.operator import planner, undo
@@ -49,18 +49,31 @@ def list_former_homes(head: StoredVersion, target: StoredVersion) -> tuple[State
     """Return the home, which may be unset, of each deleted group that a return to `target` brings back.
 
     As new groups, they would start on their preferred nodes, whose data may be stale.
+
+    Raises:
+        ControlError: A deleted group with manual failover would continue an unrelated one, and start on its node.
     """
     groups = parse_draft(target.files).groups
-    continued = match_files(head.files, target.files, find_predecessors(head, target)).predecessors
-    existing = {*continued, *(group.name for group in parse_draft(head.files).groups)}
+    current = {group.name: group for group in parse_draft(head.files).groups}
+    surviving = find_predecessors(head, target)
+    predecessors = match_files(head.files, target.files, surviving).predecessors
     overrides = read_overrides(head)
     overrides.configure(groups, ())
     homes = []
     for group in groups:
-        if group.name not in existing:
-            home = overrides.get(HomeOverride, group.name)
-            homes.append(StateChange(SettingKind.HOME, group.name, Setting(home.node if home else "")))
+        if group.name in surviving:
+            continue
+        replacement = current.get(predecessors.get(group.name, group.name))
+        if replacement is None:
+            homes.append(StateChange(SettingKind.HOME, group.name, Setting(_get_home(overrides, group))))
+        elif group.has_manual_failover and not group.movable_services <= replacement.services:
+            raise ControlError("change-group-replaced", group=group.display_name, other=replacement.display_name)
     return tuple(homes)
+
+
+def _get_home(overrides: OverrideSet, group: GroupDef) -> str:
+    home = overrides.get(HomeOverride, group.name)
+    return home.node if home is not None else ""
 
 
 def derive_overrides(
@@ -86,6 +99,8 @@ def derive_overrides(
     # Those that an earlier undo has restored are kept until they are replaced, as no daemon may have loaded them yet.
     replicated = set(overrides.all()) - set(head.overrides)
     bindings = derive_bindings(old, new, predecessors, overrides.all(), head.number)
+    overrides.configure(old, ())
+    old_homes = {group.name: _get_home(overrides, group) for group in old}
     overrides.configure(new, bindings)
     returning = {group.name for group in new} - {group.name for group in old}
     changes = tuple(change for change in restore if change.subject in returning)
@@ -97,30 +112,48 @@ def derive_overrides(
     )
     planner.apply_overrides(overrides, plan, now_s, author)
     returned = {change.subject for change in changes}
-    for name in _list_groups_with_a_past(old, new, predecessors, returned):
-        if overrides.get_entry(HomeOverride, name) is None:
-            overrides.amend(Tombstone.of(HomeOverride, name))  # with the lowest version, so any home outranks it
+    donors = _find_donors(old, new, predecessors)
+    for group in new:
+        has_entry = overrides.get_entry(HomeOverride, group.name) is not None
+        would_seem_new = not has_entry and _has_hidden_past(group, predecessors, returned, donors[group.name])
+        service_homes = {old_homes[donor.name] for donor in donors[group.name] if _has_data(donor)}
+        would_move_data = group.has_manual_failover and bool(service_homes - {_get_home(overrides, group)})
+        if would_seem_new or would_move_data:  # docs/decisions/0065, rules 3 and 8
+            overrides.amend(Tombstone.of(HomeOverride, group.name))
     restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
     return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
 
 
-def _list_groups_with_a_past(
-    old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str], returned: Collection[str]
-) -> Iterator[str]:
-    """Yield the groups that may have run before, although the engine cannot know that (docs/decisions/0065, rule 3).
+def _has_hidden_past(
+    group: GroupDef, predecessors: Mapping[str, str], returned: Collection[str], donors: Sequence[GroupDef]
+) -> bool:
+    """True if the group may have run before under another first resource, or before it was deleted.
 
-    It knows only by the first resource that a group has had an owner. If the failover of such a group is manual, now or
-    later, it would count as new and start on its preferred node. `returned` has those that an undo or a rollback adds.
+    The engine cannot know that. If the failover is manual, now or later, it would start on its preferred node.
     """
-    resources = (resource for group in old for resource in group.resources)
-    services = {resource.service_id for resource in resources if resource.is_service and not resource.policy.per_node}
-    for group in new:
-        if group.name in predecessors:
-            has_past = predecessors[group.name] != group.name
-        else:
-            has_past = group.name in returned or not services.isdisjoint(group.services)
-        if has_past:
-            yield group.name
+    if group.name in predecessors:
+        return predecessors[group.name] != group.name
+    return group.name in returned or bool(donors)
+
+
+def _has_data(group: GroupDef) -> bool:
+    return group.exclusive or group.has_manual_failover
+
+
+def _find_donors(
+    old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str]
+) -> dict[str, list[GroupDef]]:
+    """Return, by the name of each new group, the old groups from which it takes a service."""
+    successors = {predecessors[group.name]: group for group in new if group.name in predecessors}
+    donors: dict[str, list[GroupDef]] = {group.name: [] for group in new}
+    for previous in old:
+        lost = previous.movable_services
+        if previous.name in successors:
+            lost -= successors[previous.name].services
+        for group in new:
+            if lost & group.services:
+                donors[group.name].append(previous)
+    return donors
 
 
 def omit_groups(version: StoredVersion, groups: Sequence[str]) -> StoredVersion:

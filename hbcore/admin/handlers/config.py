@@ -72,7 +72,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
-from hbcore.model.undo import SettingKind, StateChange
+from hbcore.model.undo import StateChange
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
 
@@ -216,12 +216,10 @@ def _plan_version(
     """Plan to replace the `current` files with those of an earlier version, and to restore the `recorded` settings."""
     head = context.store.read_committed()
     target = _get_version(context, number)
-    # A change that was made while hbcored was stopped has recorded no homes.
-    has_home = {change.subject for change in recorded if change.kind is SettingKind.HOME}
-    restore = (
-        *recorded,
-        *(home for home in identities.list_former_homes(head, target) if home.subject not in has_home),
-    )
+    # A recorded home may be outdated, and a change that was made while hbcored was stopped has recorded none.
+    homes = identities.list_former_homes(head, target)
+    replaced = {(home.kind, home.subject) for home in homes}
+    restore = (*(change for change in recorded if (change.kind, change.subject) not in replaced), *homes)
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
     predecessors = identities.find_predecessors(head, target)

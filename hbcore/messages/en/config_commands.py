@@ -176,6 +176,8 @@ MESSAGES: dict[str, str] = {
     "try again.",
     "change-outdated": "Nothing was written: {node} lacks configuration version {newest}. Start a server that has it. "
     "To continue without it, run `hbctl config apply --force`.",
+    "change-group-replaced": "{group} was deleted, and another group, {other}, now has its name or first resource. "
+    "{group} could start on a node with stale data. Run `hbctl group remove {other}`, and repeat this command.",
     "change-group-ambiguous": "haresources:{line}: the group that begins with {resource} was {previous}, but the names "
     "in hbcore.yaml suggest another group. Change only one group's name or first resource, run `hbctl config apply`, "
     "and then make the other change.",
