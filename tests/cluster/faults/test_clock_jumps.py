@@ -49,7 +49,8 @@ def read_measured_downtime_ms(two: UmlCluster, name: str) -> float:
 
 
 def has_events_of_both_nodes(two: UmlCluster, name: str) -> bool:
-    lines = two.run(name, "python -m hbcore.cli.hbctl events --json").splitlines()
+    # Until the tunnel is up, a notice on stderr says so.
+    lines = two.run(name, "python -m hbcore.cli.hbctl events --json 2>/dev/null").splitlines()
     return len({json.loads(line)["node"] for line in lines}) == 2
 
 
