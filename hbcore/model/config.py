@@ -512,8 +512,9 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def movable_services(self) -> frozenset[tuple[str, ...]]:
-        """The `services` that move with the group, unlike those of which every node has its own instance."""
-        return self.services - {resource.service_id for resource in self.resources if resource.policy.per_node}
+        """Like `services`, but with the disabled ones, and without those of which every node has its own instance."""
+        services = (resource for resource in (*self.resources, *self.disabled) if resource.is_service)
+        return frozenset(resource.service_id for resource in services if not resource.policy.per_node)
 
     @property
     def drbd_resources(self) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ from hbcore.api.schema.replication import NodeChange
 from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import FileContents, VersionStore, select_shared
 from hbcore.model.config import Problem
+from hbcore.model.group_identity import match_groups
 
 
 def check_members(
@@ -54,9 +55,14 @@ def check_groups(
     """
     if not is_forced and (error := checked_addresses.find_error(store, before, after)):
         return error
-    if conflict := identities.describe_conflict(identities.match_files(before, after, predecessors)):
+    old = parse_draft(before)
+    new = parse_draft(after)
+    match = match_groups(old.groups, new.groups, predecessors)
+    if conflict := identities.describe_conflict(match):
         return conflict
-    return dependent_storage.find_error(parse_draft(before), parse_draft(after))
+    if error := identities.check_homes(store.read_committed(), old.groups, new.groups, match.predecessors):
+        return error
+    return dependent_storage.find_error(old, new)
 
 
 def check_manual_edit(store: VersionStore, committed: FileContents, files: FileContents) -> Message | None:

@@ -45,30 +45,49 @@ def find_predecessors(head: StoredVersion, target: StoredVersion) -> dict[str, s
     return {name: names[identity] for name, identity in earlier.items() if identity in names}
 
 
-def list_former_homes(head: StoredVersion, target: StoredVersion) -> tuple[StateChange, ...]:
-    """Return the home, which may be unset, of each deleted group that a return to `target` brings back.
+def list_returning_groups(head: StoredVersion, target: StoredVersion) -> tuple[StateChange, ...]:
+    """Return an unset home for each deleted group that a return to `target` brings back, for `derive_overrides`.
 
-    As new groups, they would start on their preferred nodes, whose data may be stale.
+    Its earlier home is not looked up, because its services may have run elsewhere since.
 
     Raises:
         ControlError: A deleted group with manual failover would continue an unrelated one, and start on its node.
     """
-    groups = parse_draft(target.files).groups
     current = {group.name: group for group in parse_draft(head.files).groups}
     surviving = find_predecessors(head, target)
     predecessors = match_files(head.files, target.files, surviving).predecessors
-    overrides = read_overrides(head)
-    overrides.configure(groups, ())
     homes = []
-    for group in groups:
+    for group in parse_draft(target.files).groups:
         if group.name in surviving:
             continue
         replacement = current.get(predecessors.get(group.name, group.name))
         if replacement is None:
-            homes.append(StateChange(SettingKind.HOME, group.name, Setting(_get_home(overrides, group))))
-        elif group.has_manual_failover and not group.movable_services <= replacement.services:
+            homes.append(StateChange(SettingKind.HOME, group.name, Setting()))
+        elif group.has_manual_failover and not group.movable_services <= replacement.movable_services:
             raise ControlError("change-group-replaced", group=group.display_name, other=replacement.display_name)
     return tuple(homes)
+
+
+def check_homes(
+    head: StoredVersion, old: Sequence[GroupDef], new: Sequence[GroupDef], predecessors: Mapping[str, str]
+) -> Message | None:
+    """Return the refusal of an edit that gives a group a service from another home, or None (docs/decisions/0065)."""
+    donors = _find_donors(old, new, predecessors)
+    homes = _read_homes(head, old) if any(donors.values()) else {}
+    for group in new:
+        if not group.has_manual_failover or group.name not in predecessors:
+            continue
+        for donor in filter(_has_data, donors[group.name]):
+            if homes[donor.name] != homes[predecessors[group.name]]:
+                return make_message("change-other-home", group=group.display_name, other=donor.display_name)
+    return None
+
+
+def _read_homes(head: StoredVersion, groups: Sequence[GroupDef]) -> dict[str, str]:
+    """Return the home of each of the groups of `head`, by name; "" if it has none."""
+    overrides = read_overrides(head)
+    overrides.configure(tuple(groups), ())
+    return {group.name: _get_home(overrides, group) for group in groups}
 
 
 def _get_home(overrides: OverrideSet, group: GroupDef) -> str:
@@ -99,8 +118,6 @@ def derive_overrides(
     # Those that an earlier undo has restored are kept until they are replaced, as no daemon may have loaded them yet.
     replicated = set(overrides.all()) - set(head.overrides)
     bindings = derive_bindings(old, new, predecessors, overrides.all(), head.number)
-    overrides.configure(old, ())
-    old_homes = {group.name: _get_home(overrides, group) for group in old}
     overrides.configure(new, bindings)
     returning = {group.name for group in new} - {group.name for group in old}
     changes = tuple(change for change in restore if change.subject in returning)
@@ -113,12 +130,14 @@ def derive_overrides(
     planner.apply_overrides(overrides, plan, now_s, author)
     returned = {change.subject for change in changes}
     donors = _find_donors(old, new, predecessors)
+    old_homes = _read_homes(head, old) if any(donors.values()) else {}
     for group in new:
-        has_entry = overrides.get_entry(HomeOverride, group.name) is not None
-        would_seem_new = not has_entry and _has_hidden_past(group, predecessors, returned, donors[group.name])
-        service_homes = {old_homes[donor.name] for donor in donors[group.name] if _has_data(donor)}
-        would_move_data = group.has_manual_failover and bool(service_homes - {_get_home(overrides, group)})
-        if would_seem_new or would_move_data:  # docs/decisions/0065, rules 3 and 8
+        if overrides.get_entry(HomeOverride, group.name) is None:
+            must_wait = _has_hidden_past(group, predecessors, returned, donors[group.name])
+        else:  # an undo may have restored a home that the services have left since
+            homes = {old_homes[donor.name] for donor in filter(_has_data, donors[group.name])}
+            must_wait = group.name not in predecessors and bool(homes - {_get_home(overrides, group)})
+        if must_wait:
             overrides.amend(Tombstone.of(HomeOverride, group.name))
     restored = (item for item in overrides.all() if item.kind in GROUP_KINDS and item not in replicated)
     return *bindings, *(item for item in restored if item.subject in overrides.identities.values())
@@ -149,9 +168,9 @@ def _find_donors(
     for previous in old:
         lost = previous.movable_services
         if previous.name in successors:
-            lost -= successors[previous.name].services
+            lost -= successors[previous.name].movable_services
         for group in new:
-            if lost & group.services:
+            if lost & group.movable_services:
                 donors[group.name].append(previous)
     return donors
 

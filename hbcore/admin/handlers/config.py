@@ -72,7 +72,7 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Severity, is_shared_secret
 from hbcore.model.omission import list_omitted
 from hbcore.model.timing import PROFILES
-from hbcore.model.undo import StateChange
+from hbcore.model.undo import SettingKind, StateChange
 from hbcore.pacemaker import options, snapshot
 from hbcore.redact import MASK, mask_config_line
 
@@ -197,7 +197,10 @@ def plan_undo(request: UndoChange, context: AdminContext) -> ChangePlan:
     has_other_nodes = any(other.nodes is not None for other in later)
     if has_other_ha_cf or has_other_nodes or select_shared(version.files) != select_shared(current):
         raise ControlError("undo-config-changed", version=version.number)
-    return _plan_version(context, current, version.parent_number, decode_record(version.undo_record).changes)
+    recorded = decode_record(version.undo_record).changes
+    if later:  # a deleted group may have returned meanwhile, and have had another home
+        recorded = tuple(change for change in recorded if change.kind is not SettingKind.HOME)
+    return _plan_version(context, current, version.parent_number, recorded)
 
 
 @plan_pacemaker_change.register
@@ -216,10 +219,7 @@ def _plan_version(
     """Plan to replace the `current` files with those of an earlier version, and to restore the `recorded` settings."""
     head = context.store.read_committed()
     target = _get_version(context, number)
-    # A recorded home may be outdated, and a change that was made while hbcored was stopped has recorded none.
-    homes = identities.list_former_homes(head, target)
-    replaced = {(home.kind, home.subject) for home in homes}
-    restore = (*(change for change in recorded if (change.kind, change.subject) not in replaced), *homes)
+    restore = (*recorded, *identities.list_returning_groups(head, target))
     after = {**current, **{name: target.files[name] for name in SHARED_FILES}}
     reverted = [v.id for v in context.store.list_versions() if v.number > target.number and v.ha_cf is not None]
     predecessors = identities.find_predecessors(head, target)

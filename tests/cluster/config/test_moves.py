@@ -117,7 +117,7 @@ def test_manual_group_without_a_home_does_not_become_new_with_a_new_address(is_o
 
 
 @pytest.mark.slow
-def test_undo_of_a_removal_from_a_stopped_cluster_restores_the_home() -> None:
+def test_undo_of_a_removal_from_a_stopped_cluster_starts_nothing() -> None:
     with start_pair(f"groups: {{{VIP}: {{name: db, failover: manual}}}}\n") as c:
         run(c, "standby node1 --yes")
         run(c, "online node1 --yes")
@@ -127,7 +127,9 @@ def test_undo_of_a_removal_from_a_stopped_cluster_restores_the_home() -> None:
         for node in NODES:
             start_hbcored(c, node)
         until(lambda: c.hbctl("node1", "health").code == 0 and list_versions(c) == [2, 2], 60)
-        run(c, "undo 2 --yes")
+        assert run(c, "undo 2 --yes", code=1)["error"]["code"] == "group-not-started"
+        assert list_running(c) == []
+        run(c, "group move db node2 --yes")
         assert list_running(c) == ["node2"]
 
 

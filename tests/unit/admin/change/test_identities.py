@@ -7,12 +7,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.change.identities import derive_overrides, list_former_homes, match_files
+from hbcore.admin.change.identities import check_homes, derive_overrides, list_returning_groups, match_files
 from hbcore.api.errors import ControlError
+from hbcore.config.load import parse_draft
 from hbcore.host.storage import node_state
 from hbcore.host.storage.config_versions import StoredVersion
 from hbcore.model.effects import StoredState
+from hbcore.model.group_identity import match_groups
 from hbcore.model.override import HomeOverride, IdentityOverride, Tombstone
+from hbcore.model.undo import Setting, SettingKind, StateChange
 
 
 def build_version(number: int, haresources: bytes) -> StoredVersion:
@@ -20,15 +23,15 @@ def build_version(number: int, haresources: bytes) -> StoredVersion:
     return StoredVersion(number=number, id=f"{number}", at=0, files={"ha.cf": ha_cf, "haresources": haresources})
 
 
-def test_rollback_of_a_removal_restores_the_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rollback_of_a_removal_restores_no_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     node_state.save(tmp_path, StoredState(overrides=(HomeOverride("10.0.0.1", "node2", version=1),)))
     target = build_version(1, b"node1 10.0.0.1/24/eth0\n")
     head = build_version(2, b"")
-    binding, home = derive_overrides(head, target.files, {}, list_former_homes(head, target))
-    assert isinstance(binding, IdentityOverride) and isinstance(home, HomeOverride)
-    assert (home.subject, home.node) == (binding.identity, "node2")
-    assert list_former_homes(target, target) == ()
+    binding, home = derive_overrides(head, target.files, {}, list_returning_groups(head, target))
+    assert isinstance(binding, IdentityOverride) and isinstance(home, Tombstone)
+    assert home.subject == binding.identity
+    assert list_returning_groups(target, target) == ()
 
 
 @pytest.mark.parametrize(
@@ -49,7 +52,7 @@ def test_only_a_group_without_a_past_is_new(
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     head = build(2, before)
     target = build(1, after)
-    restore = list_former_homes(head, target) if is_rollback else ()
+    restore = list_returning_groups(head, target) if is_rollback else ()
     binding, *homes = derive_overrides(head, target.files, match_files(head.files, target.files).predecessors, restore)
     assert isinstance(binding, IdentityOverride)
     tombstones = [home.subject for home in homes if isinstance(home, Tombstone)]
@@ -65,24 +68,40 @@ def build_manual_version(number: int, layout: str) -> StoredVersion:
 
 
 @pytest.mark.parametrize(
-    ("after", "second_home", "homeless"),
+    ("after", "second_home", "is_refused"),
     [
-        pytest.param("1 db app", "node1", [], id="merge on one node"),
-        pytest.param("1 db app", "node2", ["10.0.0.1"], id="merge"),
-        pytest.param("1 app, 2 db", "node2", ["10.0.0.1", "10.0.0.2"], id="exchange"),
-        pytest.param("1 db web, 2 app", "node2", [], id="new service"),
+        pytest.param("1 db app", "node1", False, id="merge on one node"),
+        pytest.param("1 db app", "node2", True, id="merge"),
+        pytest.param("1 app, 2 db", "node2", True, id="exchange"),
+        pytest.param("1 db web, 2 app", "node2", False, id="new service"),
     ],
 )
-def test_group_loses_its_home_if_it_takes_a_service_from_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, after: str, second_home: str, homeless: list[str]
+@pytest.mark.parametrize("is_disabled", [False, True])
+def test_group_cannot_take_a_service_from_another_home(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, after: str, second_home: str, is_refused: bool, is_disabled: bool
 ) -> None:
     monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     homes = (HomeOverride("10.0.0.1", "node1", version=7), HomeOverride("10.0.0.2", second_home, version=7))
     node_state.save(tmp_path, StoredState(overrides=homes))
     head = build_manual_version(1, "1 db, 2 app")
-    files = build_manual_version(2, after).files
-    overrides = derive_overrides(head, files, match_files(head.files, files).predecessors)
-    assert [item.subject for item in overrides if isinstance(item, Tombstone) and item.version > 7] == homeless
+    old = parse_draft(head.files).groups
+    if is_disabled:
+        old = tuple(replace(group, resources=group.resources[:1], disabled=group.resources[1:]) for group in old)
+    new = parse_draft(build_manual_version(2, after).files).groups
+    assert (check_homes(head, old, new, match_groups(old, new).predecessors) is not None) is is_refused
+
+
+@pytest.mark.parametrize(("merged_home", "expected"), [("node2", HomeOverride), ("node1", Tombstone)])
+def test_undo_of_a_merge_restores_no_home_that_the_service_has_left(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, merged_home: str, expected: type
+) -> None:
+    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+    node_state.save(tmp_path, StoredState(overrides=(HomeOverride("10.0.0.1", merged_home, version=7),)))
+    head = build_manual_version(2, "1 db app")
+    target = build_manual_version(1, "1 db, 2 app")
+    restore = (StateChange(SettingKind.HOME, "10.0.0.2", Setting("node2")), *list_returning_groups(head, target))
+    _, home = derive_overrides(head, target.files, {"10.0.0.1": "10.0.0.1"}, restore)
+    assert isinstance(home, expected)
 
 
 def test_rollback_over_a_reused_address_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,5 +110,5 @@ def test_rollback_over_a_reused_address_is_refused(tmp_path: Path, monkeypatch: 
     head = build_version(3, b"node1 10.0.0.1 app\n")
     head = replace(head, overrides=derive_overrides(build_version(2, b""), head.files, {}))
     with pytest.raises(ControlError) as raised:
-        list_former_homes(head, target)
+        list_returning_groups(head, target)
     assert raised.value.code == "change-group-replaced"
