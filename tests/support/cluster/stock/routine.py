@@ -326,7 +326,7 @@ def reboot_each(c: StockCluster) -> None:
 def rebuild_lost_standby(c: StockCluster) -> None:
     """Rebuild a standby that has lost power as the guide says, but with another user ID for PostgreSQL.
 
-    Nobody confirms it as off. It must be untested until a test has passed, which takes the right ID.
+    Nobody confirms it as off. It is refused until the ID is right, and is then untested until a test has passed.
     """
     uid = c.node2.run("id -u postgres").strip()
     change_uid = "usermod -u {1} postgres; find /etc /var /run -xdev -uid {0} -exec chown -h {1} {{}} +"
@@ -336,6 +336,8 @@ def rebuild_lost_standby(c: StockCluster) -> None:
         c.node2.erase_cluster_files()
         c.node2.boot()
         c.run(c.node2, f"systemctl stop {_format_units(c)} 'postgresql@*'; {change_uid.format(uid, OTHER_UID)}")
+        c.run(c.node1, f"{add} --yes", code=1)
+        c.run(c.node2, change_uid.format(OTHER_UID, uid))
         assert "hbctl group test" in c.run(c.node1, f"{add} --yes").splitlines()[-1]
         c.wait_healthy()
     c.observer.forget_duplicates()  # they ran on their local disks
@@ -343,6 +345,7 @@ def rebuild_lost_standby(c: StockCluster) -> None:
         assert _list_untested(c, service) == [c.node2.name]
         command = f"{test.replace(' db', f' {service.name}')} --yes"
         if service.name == "postgresql":
+            c.run(c.node2, change_uid.format(uid, OTHER_UID))
             c.run(c.node1, command, code=1)
             assert _list_untested(c, service) == [c.node2.name]
             c.run(c.node2, change_uid.format(OTHER_UID, uid))
