@@ -57,7 +57,11 @@ def test_unicast_cluster_survives_faults_and_edits() -> None:
         boot(c, NODES)
         run_setup(c, "--interface", "eth0", "--interface", "eth1")
         assert (c.directory("node1", "config") / "ha.cf").read_text().count("\nucast ") == 2 * len(NODES)
-        for node in NODES:
+        # A majority that formed without the preferred node would start the group elsewhere, and keep it there.
+        for node in NODES[: len(MAJORITY)]:
+            start_hbcored(c, node)
+        c.wait_served(by="node1", timeout=TIMEOUT_S)
+        for node in NODES[len(MAJORITY) :]:
             start_hbcored(c, node)
         wait_members(c, NODES)
         started = c.wait_served(by="node1", timeout=TIMEOUT_S)
