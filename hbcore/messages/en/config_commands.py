@@ -179,8 +179,8 @@ MESSAGES: dict[str, str] = {
     "change-group-replaced": "{group} was deleted, and another group, {other}, now has its name or first resource. "
     "{group} could start on a node with stale data. Run `hbctl group remove {other}`, and repeat this command.",
     "change-other-home": "{group} has manual failover, and would take a service from {other}, which does not have the "
-    "same home. The service could start on stale data. First give both groups manual failover, and run `hbctl group "
-    "move` to put them on the node with the current data.",
+    "same home. The service could start on stale data. Revert any edit of the files with `hbctl config discard`. Then "
+    "give both groups manual failover, and run `hbctl group move` to put them on the node with the current data.",
     "change-group-ambiguous": "haresources:{line}: the group that begins with {resource} was {previous}, but the names "
     "in hbcore.yaml suggest another group. Change only one group's name or first resource, run `hbctl config apply`, "
     "and then make the other change.",

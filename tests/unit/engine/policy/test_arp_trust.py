@@ -122,7 +122,7 @@ def test_new_owner_fences_a_peer_that_is_lost_before_the_address_is_reassigned()
     sim.run(2)
     sim.node(1).power_off()
     stop_and_start(sim)
-    sim.run(5)
+    sim.run(8)  # the peer has not heard of the stop, so node2 waits for turn 3
     assert (serving(sim), sim.checker.counts["fenced"]) == (["node2"], 1)
 
 
