@@ -193,16 +193,16 @@ def upgrade_postgresql(c: StockCluster) -> None:
 
 def _upgrade_as_documented(c: StockCluster, service: StockService, version: str) -> None:
     __, upgrade, switch = read_procedure("maintenance.md", "A major upgrade of PostgreSQL")
-    script = upgrade + switch
-    for example, actual in (
-        ("@15-main", f"@{version}-main"),
-        ("@17-main", f"@{version}-new"),
-        ("-v 17", f"-v {version} --rename new"),
-        (" 15 main", f" {version} main"),
-        ("-c 17", f"-c {version}/new"),
-        (" db", f" {service.name}"),
-    ):
-        script = script.replace(example, actual)
+    actual = {
+        "@15-main": f"@{version}-main",
+        "@17-main": f"@{version}-new",
+        "-v 17": f"-v {version} --rename new",
+        " 15 main": f" {version} main",
+        "-c 17": f"-c {version}/new",
+        " db": f" {service.name}",
+    }
+    # In one pass, because the installed version may be the example's new one.
+    script = re.sub("|".join(actual), lambda example: actual[example[0]], upgrade + switch)
     for command in script.splitlines():
         if command.startswith("hbctl group test"):
             assert _list_untested(c, service) == [c.node2.name]
