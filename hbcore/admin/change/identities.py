@@ -51,7 +51,7 @@ def list_returning_groups(head: StoredVersion, target: StoredVersion) -> tuple[S
     Its earlier home is not looked up, because its services may have run elsewhere since.
 
     Raises:
-        ControlError: A deleted group with manual failover would continue an unrelated one, and start on its node.
+        ControlError: Another group now has the name or first resource of a deleted group with manual failover.
     """
     current = {group.name: group for group in parse_draft(head.files).groups}
     surviving = find_predecessors(head, target)
@@ -169,6 +169,8 @@ def _find_donors(
         lost = previous.movable_services
         if previous.name in successors:
             lost -= successors[previous.name].movable_services
+        if not lost:  # the usual case, in which no pair of groups needs to be compared
+            continue
         for group in new:
             if lost & group.movable_services:
                 donors[group.name].append(previous)

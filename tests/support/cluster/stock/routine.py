@@ -326,7 +326,7 @@ def reboot_each(c: StockCluster) -> None:
 def rebuild_lost_standby(c: StockCluster) -> None:
     """Rebuild a standby that has lost power as the guide says, but with another user ID for PostgreSQL.
 
-    Nobody confirms it as off. It is refused until the ID is right, and is then untested until a test has passed.
+    The node is not confirmed as off. `node add` must refuse the wrong ID, and the node must be untested afterwards.
     """
     uid = c.node2.run("id -u postgres").strip()
     change_uid = "usermod -u {1} postgres; find /etc /var /run -xdev -uid {0} -exec chown -h {1} {{}} +"

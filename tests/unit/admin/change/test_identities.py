@@ -18,13 +18,17 @@ from hbcore.model.override import HomeOverride, IdentityOverride, Tombstone
 from hbcore.model.undo import Setting, SettingKind, StateChange
 
 
+@pytest.fixture(autouse=True)
+def state_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+
+
 def build_version(number: int, haresources: bytes) -> StoredVersion:
     ha_cf = b"bcast eth0\nnode node1 node2\n"
     return StoredVersion(number=number, id=f"{number}", at=0, files={"ha.cf": ha_cf, "haresources": haresources})
 
 
-def test_rollback_of_a_removal_restores_no_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+def test_rollback_of_a_removal_restores_no_home(tmp_path: Path) -> None:
     node_state.save(tmp_path, StoredState(overrides=(HomeOverride("10.0.0.1", "node2", version=1),)))
     target = build_version(1, b"node1 10.0.0.1/24/eth0\n")
     head = build_version(2, b"")
@@ -43,13 +47,10 @@ def test_rollback_of_a_removal_restores_no_home(tmp_path: Path, monkeypatch: pyt
         pytest.param("1 db", "2 db", False, False, id="other address"),
     ],
 )
-def test_only_a_group_without_a_past_is_new(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, before: str, after: str, is_rollback: bool, is_new: bool
-) -> None:
+def test_only_a_group_without_a_past_is_new(before: str, after: str, is_rollback: bool, is_new: bool) -> None:
     def build(number: int, layout: str) -> StoredVersion:
         return build_version(number, "".join(f"node1 10.0.0.{line}\n" for line in layout.split(", ")).encode())
 
-    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     head = build(2, before)
     target = build(1, after)
     restore = list_returning_groups(head, target) if is_rollback else ()
@@ -78,9 +79,8 @@ def build_manual_version(number: int, layout: str) -> StoredVersion:
 )
 @pytest.mark.parametrize("is_disabled", [False, True])
 def test_group_cannot_take_a_service_from_another_home(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, after: str, second_home: str, is_refused: bool, is_disabled: bool
+    tmp_path: Path, after: str, second_home: str, is_refused: bool, is_disabled: bool
 ) -> None:
-    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     homes = (HomeOverride("10.0.0.1", "node1", version=7), HomeOverride("10.0.0.2", second_home, version=7))
     node_state.save(tmp_path, StoredState(overrides=homes))
     head = build_manual_version(1, "1 db, 2 app")
@@ -93,9 +93,8 @@ def test_group_cannot_take_a_service_from_another_home(
 
 @pytest.mark.parametrize(("merged_home", "expected"), [("node2", HomeOverride), ("node1", Tombstone)])
 def test_undo_of_a_merge_restores_no_home_that_the_service_has_left(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, merged_home: str, expected: type
+    tmp_path: Path, merged_home: str, expected: type
 ) -> None:
-    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
     node_state.save(tmp_path, StoredState(overrides=(HomeOverride("10.0.0.1", merged_home, version=7),)))
     head = build_manual_version(2, "1 db app")
     target = build_manual_version(1, "1 db, 2 app")
@@ -104,8 +103,7 @@ def test_undo_of_a_merge_restores_no_home_that_the_service_has_left(
     assert isinstance(home, expected)
 
 
-def test_rollback_over_a_reused_address_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("HBCORE_STATE", str(tmp_path))
+def test_rollback_over_a_reused_address_is_refused() -> None:
     target = build_manual_version(1, "1 db")
     head = build_version(3, b"node1 10.0.0.1 app\n")
     head = replace(head, overrides=derive_overrides(build_version(2, b""), head.files, {}))
