@@ -23,7 +23,7 @@ from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, until, wait_event, write_file
+from tests.support.cluster.queries import alarms, group_status, until, wait_event, write_file
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
 from tests.support.engine.two_nodes import boot_both
 
@@ -90,6 +90,10 @@ def start_container(c: DatabaseCluster, node: str) -> str:
     pid = start_job(c, node, "unshare --mount sleep 300")
     until(lambda: c.run(node, "cat", f"/proc/{pid}/comm").out == "sleep\n")
     return pid
+
+
+def count_failures(c: DatabaseCluster, node: str) -> int:
+    return sum(resource["failcount"] for resource in group_status(c, node)["resources"])
 
 
 def run_hbctl(c: DatabaseCluster, command: str) -> None:
@@ -183,8 +187,10 @@ def test_cleanup_does_not_confirm_the_stop_of_a_disk_that_a_container_holds(tmp_
         c.call_api("node1", "act", verb="standby", node="node1")
         until(lambda: "group-blocked" in alarms(c, "node1"), 120)
         c.call_api("node1", "act", verb="cleanup", group=VIP)
-        probe = wait_event(c, "node1", "probe-failed")
-        wait_event(c, "node1", "stop-failed", after=probe["id"])
+        wait_event(c, "node1", "probe-failed")
+        # The earlier attempts have reached the rate limit of `stop-failed`, so only the fail count shows the next one.
+        failures = count_failures(c, "node1")
+        until(lambda: count_failures(c, "node1") > failures)
         assert disk.mounted_on() == ["node1"]
         c.run("node1", "kill", pid)
         c.wait_serving("node2")
