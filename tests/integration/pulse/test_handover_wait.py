@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import signal
+import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,18 +18,32 @@ from tests.support.wait import until
 
 pytestmark = pytest.mark.slow
 
+PIDFD_GETFD = 438  # the same system call number on amd64 and arm64
+
+
+def duplicate_channel(daemon: int) -> socket.socket:
+    """Return a copy of the daemon's end of its channel to pulse."""
+    argv = Path(f"/proc/{daemon}/cmdline").read_text().split("\0")
+    channel_fd = int(argv[argv.index("--fd") + 1])
+    pidfd = os.pidfd_open(daemon)
+    copy = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, pidfd, channel_fd, 0)
+    os.close(pidfd)
+    assert copy >= 0, os.strerror(ctypes.get_errno())
+    return socket.socket(fileno=copy)
+
 
 @contextmanager
 def pause_before_handover(node: RealNode) -> Iterator[int]:
     """Begin a hot restart, and suspend pulse once its daemon has exited. Yield the successor's PID."""
     pulse = node.pulse_pid()
     daemon = node.daemon_pid()
-    os.kill(pulse, signal.SIGUSR2)
-    until(lambda: not Path(f"/proc/{daemon}").exists(), START_TIMEOUT_S, 0.001)
-    os.kill(pulse, signal.SIGSTOP)
+    # Pulse hands over 100 ms after the channel closes. A busy machine can miss that, so the copy keeps it open.
+    with duplicate_channel(daemon):
+        os.kill(pulse, signal.SIGUSR2)
+        until(lambda: not Path(f"/proc/{daemon}").exists(), START_TIMEOUT_S)
+        os.kill(pulse, signal.SIGSTOP)
+    assert node.pulse_pid() == pulse
     children = Path(f"/proc/{pulse}/task/{pulse}/children").read_text().split()
-    if node.pulse_pid() != pulse:
-        pytest.fail("the handover was completed before pulse could be suspended")
     (successor,) = (pid for pid in children if "hbcore.cli.hbcored" in Path(f"/proc/{pid}/cmdline").read_text())
     yield int(successor)
     os.kill(pulse, signal.SIGCONT)
