@@ -21,6 +21,8 @@ Consequence = Literal["", "contact", "isolation", "replica", "node", "outage", "
 
 INCOMPATIBLE_VERSION = "alarm-incompatible-version"
 NODE_NOT_SEEN = "alarm-node-not-seen"
+# A peer that has left and returns with another key is never heard again, so only these causes show that it runs.
+KEY_MISMATCHES = ("link-wrong-key", "link-unknown-key")
 # Problem codes for a group that should be running but is not confirmed to be.
 GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"

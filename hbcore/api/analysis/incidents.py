@@ -24,6 +24,7 @@ from hbcore.api.analysis.alarms import (
     CAUSES,
     GROUP_OWNER_LOST,
     INCOMPATIBLE_VERSION,
+    KEY_MISMATCHES,
     NODE_NOT_SEEN,
     UNAVAILABLE_CODES,
     AlarmKind,
@@ -508,7 +509,8 @@ class _Grouping:
     def _add_losses_with_untold_outages(self, drafts: Sequence[_Draft]) -> None:
         """Add each of these repaired losses during which a group was down, unless another incident says so.
 
-        A node that is cut off reports all others as lost, so the loss of the group's own node goes first.
+        A node that is cut off reports all others as lost, so the loss of the group's own node goes first. If that loss
+        caused the outage, no other one stands in for it, even after a later loss of that node has replaced it.
         """
         if not drafts or self._contact_losses:
             return
@@ -519,7 +521,8 @@ class _Grouping:
 
         told = {outage for draft in self._drafts.values() if draft.is_repaired for outage in find(draft)}
         for draft in sorted(drafts, key=lambda item: all(outage.source not in item.lost for outage in find(item))):
-            if untold := find(draft) - told:
+            untold = find(draft) - told
+            if any(outage.cause != "node-lost" or outage.source in draft.lost for outage in untold):
                 self._drafts.setdefault(draft.key, draft)
                 told |= untold
 
@@ -1184,10 +1187,17 @@ class _Narrator:
         if kind == "ping" and 0 < len(nodes) < sum(not node.witness for node in self._status.nodes):
             kind = "ping-local"
         action = self._advise_by_table(cause, lead, group, names["node"][0], resource)
+        if kind == "node-stopped" and (mismatch := self._find_key_mismatch(lead.problem.subject)):
+            action = self._advise("on-node", view="links", node=self._status.node, reason=mismatch)
         impact = cause.impact
         if lead.code == "split-brain-non-exclusive":
             impact = "clients"  # such a group has no data to corrupt
         return _Story(kind, _Phrase(f"incident-{kind}", names), impact, action, nodes)
+
+    def _find_key_mismatch(self, node: str) -> str:
+        """Return the message that says that heartbeats on a link to the node fail authentication, or ""."""
+        reasons = (link.coded for link in self._status.links if link.peer == node)
+        return next((reason for reason in reasons if _get_nested_code(reason) in KEY_MISMATCHES), "")
 
     def _get_subject(self, finding: _Finding) -> str:
         """Return the finding's subject, which is named as everywhere else if it is a group."""

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from hbcore import __version__
+from hbcore.api.analysis.alarms import KEY_MISMATCHES
 from hbcore.api.errors import make_message
 from hbcore.api.local_settings import build_local_settings
 from hbcore.api.schema.base import Message
@@ -89,8 +90,6 @@ from hbcore.model.override import (
     StopOverride,
 )
 
-# A peer that has left and returns with another key is never heard again, so only these causes show that it runs.
-KEY_MISMATCHES = ("link-wrong-key", "link-unknown-key")
 CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
     Connectivity.OK: "ok",

@@ -21,7 +21,7 @@ from hbcore.api.analysis.node_losses import find_node_losses
 from hbcore.api.schema.actions import Action
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
-from hbcore.api.schema.status import Alarm, ClusterStatus, FenceDeviceStatus, NodeStatus, Quorum
+from hbcore.api.schema.status import Alarm, ClusterStatus, FenceDeviceStatus, LinkStatus, NodeStatus, Quorum
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import coded, find_remedy, get_argument
 from hbcore.messages.text_width import display_width
@@ -344,6 +344,39 @@ def test_node_that_joins_late_has_not_lost_contact(code: str, kinds: list[str]) 
         logged("peer-two-way", "b", "a", status.at - 1),
     ]
     assert [incident.kind for incident in list_incidents(status, events)] == kinds
+
+
+def test_outage_is_not_blamed_on_the_peers_of_a_node_that_was_cut_off_twice() -> None:
+    status = status_with_lost_nodes(list("abc"), {})
+    group = status.groups[0].name
+    cut_at = status.at - 100
+    events = [logged("group-started", group, "a", cut_at - 50)]
+    for node, reporter in ("ab", "ac", "ba", "ca"):
+        events += [logged("peer-lost", node, reporter, cut_at), logged("peer-two-way", node, reporter, cut_at + 2)]
+    events += [
+        logged("taken-over", group, "b", cut_at + 0.1, peer="a"),
+        logged("group-started", group, "b", cut_at + 1),
+    ]
+    assert [incident.nodes for incident in list_incidents(status, events)] == [["a"]]
+    events += [logged("peer-lost", "a", "b", cut_at + 50), logged("peer-two-way", "a", "b", cut_at + 60)]
+    assert {node for incident in list_incidents(status, events) for node in incident.nodes} <= {"a"}
+
+
+@pytest.mark.parametrize(
+    ("reason", "peer", "step"),
+    [
+        ("link-node-stopped", "b", "step-start-node"),
+        ("link-wrong-key", "b", "step-on-node"),
+        ("link-unknown-key", "b", "step-on-node"),
+        ("link-wrong-key", "c", "step-start-node"),
+    ],
+)
+def test_stopped_node_that_is_back_with_another_key_need_not_be_started(reason: str, peer: str, step: str) -> None:
+    status = with_node(status_with_lost_nodes(list("abc"), {}), "b", state="offline", contact="left")
+    text = coded(reason, source="10.0.0.2", key="1")
+    links = [LinkStatus(name="eth0", peer=peer, state="down", rtt_ms=None, reason=text)]
+    (incident,) = (item for item in list_incidents(replace(status, links=links)) if item.kind == "node-stopped")
+    assert incident.action.text.code == step
 
 
 def test_other_survivors_without_quorum_are_not_lost() -> None:
