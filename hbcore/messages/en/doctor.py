@@ -67,7 +67,7 @@ MESSAGES: dict[str, str] = {
     "dr-account-user-missing": "{other} has no user {name}, who owns files in {path} (group {group})",
     "dr-account-group-missing": "{other} has no Unix group {name}, which owns files in {path} (group {group})",
     "dr-ping-member": "ping node {ping} is an address of {node}: it must be a host outside the cluster",
-    "dr-link-down": "hbcored is running on both nodes, but heartbeats from {other} do not arrive on {link} ({state})",
+    "dr-link-down": "hbcored is running on both nodes, but link {link} to {other} is {state}",
     "dr-unchecked-peer": "cannot check the peer ({reason}), so its host name, clock, users, services, scripts and "
     "ports were not compared",
     # What was not checked

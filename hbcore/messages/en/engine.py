@@ -521,8 +521,9 @@ MESSAGES: dict[str, str] = {
     "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
     "why-cannot-start-yet": "no node can start it at present",
-    "change-needs-home": "the change stops {group}, which needs to be running to get its home. First run `hbctl group "
-    "edit {group} --failover manual`",
+    "change-needs-home": "the change stops {group}, which needs to be running to get its home. Revert any edit of "
+    "the files with `hbctl config discard`. Then run `hbctl group edit {group} --failover manual`, and repeat the "
+    "change",
     "change-cannot-start": "the change would interrupt {group}, and no node could start it again. See `hbctl status`",
     "change-node-unreachable": "{node} is unreachable and may be running resources, so none can be added, removed or "
     "changed. Bring it back, or run `hbctl node fence {node}` if it has a fence device. If you are sure that it is "
