@@ -114,7 +114,7 @@ class EditScenario:
             SimConfigFollower(one, files, self.checker, RandomStream(seed, one.name)) for one in world.machines
         ]
         self.servers = self.nodes[: len(servers)]
-        self._change_ids = itertools.count(1)
+        self._last_change_id = 0  # tests pickle this object, and Python 3.14 cannot pickle `itertools.count`
         longest_stop_ms = 5_000 if _removes_then_adds(swarm) or swarm.enables("slow-stops", 0.2) else 800
         for node in self.nodes:
             node.peers = {other.machine.name: other for other in self.nodes if other is not node}
@@ -232,7 +232,7 @@ class EditScenario:
         config = remove_moving_resources(node.head.config, files.config)
         if not config.groups:  # `draw_edit` needs one
             return self.apply(node, files)
-        removal = SimFiles(config, node.head.files.changes | {next(self._change_ids)})
+        removal = SimFiles(config, node.head.files.changes | {self._next_change_id()})
         if not self.apply(node, removal):
             return False
         self.checker.count("move by removal")
@@ -277,7 +277,11 @@ class EditScenario:
             return node.history[-2].files
         kind, config = draw_edit(node.files.config, self.rng, self.world.swarm)
         self.checker.count(f"edit {kind}")
-        return SimFiles(config, node.files.changes | {next(self._change_ids)})
+        return SimFiles(config, node.files.changes | {self._next_change_id()})
+
+    def _next_change_id(self) -> int:
+        self._last_change_id += 1
+        return self._last_change_id
 
     def _copy_files(self, node: SimConfigFollower, files: SimFiles) -> None:
         if node.machine.powered:
