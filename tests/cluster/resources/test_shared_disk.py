@@ -23,7 +23,7 @@ from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, group_status, until, wait_event, write_file
+from tests.support.cluster.queries import alarms, event_codes, group_status, until, wait_event, write_file
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
 from tests.support.engine.two_nodes import boot_both
 
@@ -191,6 +191,7 @@ def test_cleanup_does_not_confirm_the_stop_of_a_disk_that_a_container_holds(tmp_
         # The earlier attempts have reached the rate limit of `stop-failed`, so only the fail count shows the next one.
         failures = count_failures(c, "node1")
         until(lambda: count_failures(c, "node1") > failures)
+        assert event_codes(c, "node1").count("probe-failed") == 1
         assert disk.mounted_on() == ["node1"]
         c.run("node1", "kill", pid)
         c.wait_serving("node2")
