@@ -509,8 +509,8 @@ class _Grouping:
     def _add_losses_with_untold_outages(self, drafts: Sequence[_Draft]) -> None:
         """Add each of these repaired losses during which a group was down, unless another incident says so.
 
-        A node that is cut off reports all others as lost, so the loss of the group's own node goes first. If that loss
-        caused the outage, no other one stands in for it, even after a later loss of that node has replaced it.
+        A node that is cut off reports all others as lost, so the loss of the group's own node goes first. An outage
+        that a logged loss has caused is never attributed to another node.
         """
         if not drafts or self._contact_losses:
             return
@@ -522,7 +522,8 @@ class _Grouping:
         told = {outage for draft in self._drafts.values() if draft.is_repaired for outage in find(draft)}
         for draft in sorted(drafts, key=lambda item: all(outage.source not in item.lost for outage in find(item))):
             untold = find(draft) - told
-            if any(outage.cause != "node-lost" or outage.source in draft.lost for outage in untold):
+            other_lost_nodes = self._cluster.losses.keys() - set(draft.lost)
+            if any(outage.cause != "node-lost" or outage.source not in other_lost_nodes for outage in untold):
                 self._drafts.setdefault(draft.key, draft)
                 told |= untold
 

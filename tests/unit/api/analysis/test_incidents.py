@@ -359,7 +359,20 @@ def test_outage_is_not_blamed_on_the_peers_of_a_node_that_was_cut_off_twice() ->
     ]
     assert [incident.nodes for incident in list_incidents(status, events)] == [["a"]]
     events += [logged("peer-lost", "a", "b", cut_at + 50), logged("peer-two-way", "a", "b", cut_at + 60)]
-    assert {node for incident in list_incidents(status, events) for node in incident.nodes} <= {"a"}
+    assert list_incidents(status, events) == []  # only a node's latest loss is reported
+
+
+def test_outage_is_reported_if_no_node_was_left_to_log_the_loss_of_its_owner() -> None:
+    status = status_with_lost_nodes(list("ab"), {})
+    group = status.groups[0].name
+    events = [
+        logged("group-started", group, "a", status.at - 100),
+        logged("peer-lost", "b", "a", status.at - 50),
+        logged("daemon-started", "a", "a", status.at - 20),
+        logged("peer-two-way", "b", "a", status.at - 19),
+        logged("group-started", group, "a", status.at - 18),
+    ]
+    assert [incident.groups for incident in list_incidents(status, events)] == [[group]]
 
 
 @pytest.mark.parametrize(
