@@ -60,7 +60,8 @@ def test_cl_status_follows_hb_standby_hb_takeover_and_peer_loss() -> None:
         assert run_legacy(c, "node2", "hb_takeover").code == 1
         powered_off_at = c.power_off("node2")["at"]
         until(lambda: cl_status(c, "node1", "nodestatus", NODE2) == (1, "dead\n"))
-        assert cl_status(c, "node1", "hblinkstatus", NODE2, "eth0") == (1, "dead\n")
+        # A node that has said that it leaves is dead at once, but its link only after deadtime.
+        until(lambda: cl_status(c, "node1", "hblinkstatus", NODE2, "eth0") == (1, "dead\n"))
         until(lambda: cl_status(c, "node1", "rscstatus") == (0, "all\n"))
         refused = run_legacy(c, "node1", "hb_standby")
         assert refused.code == 1 and "refused: " in refused.err

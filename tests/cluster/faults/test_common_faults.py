@@ -22,16 +22,23 @@ QUICK_FAULTS = ("power-loss",)
 CASES = [pytest.param(name, marks=pytest.mark.system if name in QUICK_FAULTS else pytest.mark.slow) for name in FAULTS]
 
 
-def read_incident(c: Cluster, node: str) -> Incident:
-    """Return the incident that `hbctl status` shows on a node. There must be exactly one."""
+def read_incident(c: Cluster, node: str) -> Incident | None:
+    """Return the incident that `hbctl status` shows on a node. There must be exactly one.
+
+    Return None while something is unverified, as the check of a restarted service is until its first result.
+    """
     incidents = msgspec.convert(json.loads(c.hbctl(node, "status", "--json").out)["incidents"], list[Incident])
+    if any(incident.kind == "unverified" for incident in incidents):
+        return None
     assert len(incidents) == 1, (node, [incident.title.text for incident in incidents])
     return incidents[0]
 
 
 def read_agreed_incident(c: Cluster, nodes: tuple[str, ...]) -> Incident | None:
     """Return the incident if it reads the same through all nodes. It may change between two of them."""
-    incidents = [read_incident(c, node) for node in nodes]
+    incidents = [incident for node in nodes if (incident := read_incident(c, node)) is not None]
+    if len(incidents) < len(nodes):
+        return None
     readings = {
         (item.key, item.state, item.title.text, item.impact.text, item.action.text.text, item.action.command)
         for item in incidents
