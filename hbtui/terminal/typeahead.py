@@ -181,6 +181,10 @@ class TypeaheadApp(App[int]):
         self.call_after_refresh(self._query_terminal, self._display_seq)
 
     def _query_terminal(self, seq: int) -> None:
+        # Each screen is refreshed on its own, so a later change may have been queried already. A reply to the earlier
+        # one would then mark the later one as not displayed, and all further keys would be discarded.
+        if seq < self._display_seq:
+            return
         self._pending_queries.append(seq)
         if self._driver is None or self.is_headless:
             self._enqueue_input(events.CursorPosition(0, 0))

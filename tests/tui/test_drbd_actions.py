@@ -52,7 +52,7 @@ async def test_actions_are_offered_only_where_they_apply(monkeypatch: pytest.Mon
         tui.cluster.set_group(GROUP, state="started", node=NODE2)
         await tui.until(lambda: list_offered(tui) == {"group.drbd_recover": True})
         await tui.press("V")
-        await tui.until(lambda: isinstance(tui.app.screen, SplitBrainDialog))
+        await tui.until(lambda: isinstance(tui.app.screen, SplitBrainDialog) and tui.app.focused is not None)
         assert tui.app.focused is not None and tui.app.focused.id == "cancel"
         await tui.press("1")
         dialog = await tui.wait_for_preview()

@@ -7,6 +7,8 @@ never confirm a dialog that the user has not seen.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from functools import partial
 
 import pytest
 from textual.app import ComposeResult
@@ -187,6 +189,24 @@ async def test_key_is_delivered_when_a_screen_started_the_delivery() -> None:
         await pilot.pause()
         with app.screen._context():
             app._enqueue_input(Key("a", "a"))
+        assert app._input_task is not None
+        await asyncio.wait_for(app._input_task, 10)
+        assert app.query_one("#first", Input).value == "a"
+
+
+async def test_keys_are_accepted_again_when_a_covered_screen_is_refreshed_last(monkeypatch: pytest.MonkeyPatch) -> None:
+    """One dialog closes and the next opens. Each change waits for another screen, and either may be refreshed first."""
+    app = TwoFields()
+    async with app.run_test() as pilot:
+        await pilot.pause()
+        after_refresh: list[Callable[[], None]] = []
+        with monkeypatch.context() as patch:
+            patch.setattr(app, "call_after_refresh", lambda *call: after_refresh.append(partial(*call)))
+            app.discard_typeahead()
+            app.discard_typeahead()
+        for callback in reversed(after_refresh):
+            callback()
+        app._enqueue_input(Key("a", "a"))
         assert app._input_task is not None
         await asyncio.wait_for(app._input_task, 10)
         assert app.query_one("#first", Input).value == "a"
