@@ -15,6 +15,7 @@ from hbcore.api.analysis.outages import find_outages, format_downtime
 from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_timelines
 from hbcore.api.client.public import collect_history, connect
 from hbcore.cli.diagnose.report import Report
+from hbcore.engine.policy.majority import HOLD_OFF_DEADTIMES
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.common_faults import HA_CF, NODES, read_view
 from tests.support.cluster.harness import Cluster
@@ -23,6 +24,7 @@ from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("ip", "nsenter", "nft")]
 
+DEADTIME_S = 3  # of `profile: vm`
 DATABASE = """#!/bin/sh
 pid=/run/database.pid
 case $1 in
@@ -145,7 +147,9 @@ def test_outage_without_quorum_is_reported_although_its_node_was_never_lost(tmp_
         for node in ("node2", "node3"):
             c.power_off(node)
         until(lambda: not read_view(c, "node1")[0].quorum.quorate, 30)
-        time.sleep(5)
+        # During its hold-off, node1 would leave the group to a peer, and the failback would be a second outage.
+        wait_event(c, "node1", "group-stopped")
+        time.sleep(HOLD_OFF_DEADTIMES * DEADTIME_S)
         for node in ("node2", "node3"):
             c.power_on(node)
         c.wait_served(by="node1", timeout=90)
