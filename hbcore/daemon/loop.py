@@ -658,7 +658,8 @@ class DaemonLoop:
                     self._inputs.own_links = own_links
                     self._inputs.rejected = rejected
                     self._log_realtime_error(realtime_error)
-                    self._log_duplicate_names(duplicate_macs, peer_duplicate_macs)
+                    # The engine must first have the events of this batch, which may say that this node refused to join.
+                    self._loop.call_soon(self._log_duplicate_names, duplicate_macs, peer_duplicate_macs)
                     self._peers.update_addresses(sources)
                     if any(code == "link-foreign-cluster" for code, _ in rejected.values()):
                         received.append(events.NodeListMismatch(clock.now_ns()))

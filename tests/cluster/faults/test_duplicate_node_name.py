@@ -53,6 +53,19 @@ def start_as_node1(c: Cluster, node: str) -> None:
     assert c.run(node, "sh", "-c", start).code == 0
 
 
+def stop_clone(c: Cluster) -> None:
+    """Stop hbcored on the clone, and wait until the alarms of the other hosts have ended."""
+    c.kill(CLONE, "pulse", "TERM")
+    until(lambda: not c.pids(CLONE, "hbcore"))
+    until(
+        lambda: (
+            "alarm-duplicate-node-name" not in alarms(c, "node1")
+            and "alarm-duplicate-node-ignored" not in alarms(c, "node2")
+        ),
+        20,
+    )
+
+
 def mac(c: Cluster, node: str) -> str:
     return c.run(node, "cat", "/sys/class/net/eth0/address").out.strip()
 
@@ -103,18 +116,26 @@ def test_restarting_and_stopping_the_clone_does_not_affect_the_service(c: Cluste
     until(partial(refusal_alarm, c), 20)
     assert c.hbctl(CLONE, "system", "reload").code == 0
     until(partial(refusal_alarm, c), 20)
-    c.kill(CLONE, "pulse", "TERM")
-    until(lambda: not c.pids(CLONE, "hbcore"))
-    until(
-        lambda: (
-            "alarm-duplicate-node-name" not in alarms(c, "node1")
-            and "alarm-duplicate-node-ignored" not in alarms(c, "node2")
-        ),
-        20,
-    )
+    stop_clone(c)
     wait_two_way(c, 1)
     assert_nothing_lost(c.report(started_at))
     assert {g["name"] for g in c.status("node2")["groups"]} == {GROUP}
+
+
+@pytest.mark.slow
+def test_refusal_is_logged_although_the_daemon_was_busy_when_the_clone_heard_node1(c: Cluster) -> None:
+    c.cut_link(CLONE, silent=True)
+    start_as_node1(c, CLONE)
+    until(lambda: c.hbctl(CLONE, "events").code == 0, 20)
+    after = last_event_id(c, CLONE)
+    c.kill(CLONE, "daemon", "STOP")
+    c.restore_link(CLONE)
+    time.sleep(2)  # the daemon then reads the refusal together with pulse's next statistics
+    c.kill(CLONE, "daemon", "CONT")
+    until(partial(refusal_alarm, c), 20)
+    codes = event_codes(c, CLONE, after)
+    stop_clone(c)
+    assert "alarm-join-refused" in codes
 
 
 @pytest.mark.slow
