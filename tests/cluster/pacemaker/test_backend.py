@@ -15,7 +15,15 @@ from typing import Any
 import pytest
 
 from tests.support.cluster.harness import Cluster, RunResult
-from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_TIMEOUT_S, online_nodes, status, website_owner
+from tests.support.cluster.pacemaker import (
+    NODES,
+    REQUIREMENTS,
+    START_TIMEOUT_S,
+    online_nodes,
+    status,
+    wait_for_website,
+    website_owner,
+)
 from tests.support.cluster.queries import until
 
 pytestmark = REQUIREMENTS
@@ -25,7 +33,7 @@ pytestmark = REQUIREMENTS
 def c() -> Iterator[Cluster]:
     with Cluster(command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
         cluster.start()
-        until(lambda: website_owner(cluster) and len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
+        wait_for_website(cluster)
         yield cluster
 
 

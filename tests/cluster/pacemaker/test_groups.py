@@ -21,8 +21,8 @@ from tests.support.cluster.pacemaker import (
     REQUIREMENTS,
     START_TIMEOUT_S,
     crm_mon,
-    online_nodes,
     status,
+    wait_for_website,
     website_owner,
 )
 from tests.support.cluster.queries import find_undo_id, until
@@ -38,7 +38,7 @@ NOTE = "crm_attribute", "--type", "crm_config", "--name", "note", "--update"
 def c() -> Iterator[Cluster]:
     with Cluster(command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
         cluster.start()
-        until(lambda: website_owner(cluster) and len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
+        wait_for_website(cluster)
         # Each service polls the cluster after a change. hbctl runs only on node1, node2 and the first owner.
         if website_owner(cluster) != "node3":
             cluster.kill("node3", "hbcore")
@@ -284,8 +284,8 @@ def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
         assert result.code == 0, result
         return result.out
 
-    def read_state() -> object:
-        current = status(c)
+    def read_state(node: str = "node1") -> object:
+        current = status(c, node)  # only the service that made the change is sure to have polled it
         return {group["name"]: group["node"] for group in current["groups"]}, current["location_overrides"]
 
     initial = read_state()
@@ -298,4 +298,4 @@ def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
     assert refused["error"]["code"] == "pcmk-undo-changed"
     for output, state in ((deleted, before_deletion), (moved, before_move), (added, initial)):
         change("node2", "undo", find_undo_id(output))
-        assert read_state() == state
+        assert read_state("node2") == state

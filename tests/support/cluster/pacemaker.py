@@ -56,6 +56,16 @@ def website_owner(c: Cluster) -> str:
     return str(nodes[0]) if len(nodes) == 2 and len(set(nodes)) == 1 else ""
 
 
+def wait_for_website(c: Cluster) -> None:
+    """Wait until the website runs, and until hbtui-pacemaker, which lags behind crm_mon, says so on every node."""
+
+    def is_reported(node: str) -> bool:
+        return any(group["name"] == "website" and group["state"] == "started" for group in status(c, node)["groups"])
+
+    until(lambda: website_owner(c) and online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
+    until(lambda: all(map(is_reported, NODES)), 30, 0.2)
+
+
 def status(c: Cluster, node: str = "node1") -> dict[str, Any]:
     result = c.hbctl(node, "status", "--json")
     assert result.code == 0, result
