@@ -658,7 +658,7 @@ class DaemonLoop:
                     self._inputs.own_links = own_links
                     self._inputs.rejected = rejected
                     self._log_realtime_error(realtime_error)
-                    # The engine must first have the events of this batch, which may say that this node refused to join.
+                    # Log after the engine has processed this batch: a refusal to join changes the message.
                     self._loop.call_soon(self._log_duplicate_names, duplicate_macs, peer_duplicate_macs)
                     self._peers.update_addresses(sources)
                     if any(code == "link-foreign-cluster" for code, _ in rejected.values()):

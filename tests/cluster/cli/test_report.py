@@ -147,7 +147,7 @@ def test_outage_without_quorum_is_reported_although_its_node_was_never_lost(tmp_
         for node in ("node2", "node3"):
             c.power_off(node)
         until(lambda: not read_view(c, "node1")[0].quorum.quorate, 30)
-        # During its hold-off, node1 would leave the group to a peer, and the failback would be a second outage.
+        # Wait for node1's hold-off to expire. Otherwise a peer starts the group, and the failback adds an outage.
         wait_event(c, "node1", "group-stopped")
         time.sleep(HOLD_OFF_DEADTIMES * DEADTIME_S)
         for node in ("node2", "node3"):

@@ -285,7 +285,7 @@ def test_move_and_deletion_are_undone_through_another_node(c: Cluster) -> None:
         return result.out
 
     def read_state(node: str = "node1") -> object:
-        current = status(c, node)  # only the service that made the change is sure to have polled it
+        current = status(c, node)  # the status on other nodes may not reflect the change yet
         return {group["name"]: group["node"] for group in current["groups"]}, current["location_overrides"]
 
     initial = read_state()

@@ -57,7 +57,10 @@ def website_owner(c: Cluster) -> str:
 
 
 def wait_for_website(c: Cluster) -> None:
-    """Wait until the website runs, and until hbtui-pacemaker, which lags behind crm_mon, says so on every node."""
+    """Wait until all nodes are online and report the website as started.
+
+    hbtui-pacemaker polls the cluster, so its status can be older than that of crm_mon.
+    """
 
     def is_reported(node: str) -> bool:
         return any(group["name"] == "website" and group["state"] == "started" for group in status(c, node)["groups"])
