@@ -39,7 +39,7 @@ from hbcore.engine.policy import (
     delayed_takeover,
     dependents,
     eligibility,
-    fencing,
+    fence_causes,
     health,
     home,
     influence,
@@ -47,6 +47,7 @@ from hbcore.engine.policy import (
     maintenance,
     majority,
     moves,
+    self_fencing,
     two_node,
 )
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
@@ -106,9 +107,9 @@ def find_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
 def _find_takeover_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     obstacle = select_policy(state).find_ownership_obstacle(state, group, now_ns)
     if obstacle == Obstacle.NEEDS_PROOF:
-        obstacle = fencing.find_proof_obstacle(state, group, now_ns)
+        obstacle = fence_causes.find_proof_obstacle(state, group, now_ns)
     elif obstacle == Obstacle.LEFT_TO_PEER:
-        obstacle = fencing.find_failed_stop_obstacle(state, group, now_ns) or obstacle
+        obstacle = fence_causes.find_failed_stop_obstacle(state, group, now_ns) or obstacle
     if obstacle in AWAITS_OTHER_NODES and state.is_enabled(group.name):  # those neither fence nor start before this
         return eligibility.find_failover_blocker(state, group, now_ns) or obstacle
     return obstacle
@@ -668,7 +669,7 @@ def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None
 
 
 def _update_self_fencing(state: EngineState, group: Group, now_ns: int) -> None:
-    is_due = fencing.must_self_fence(state, group, now_ns)
+    is_due = self_fencing.must_self_fence(state, group, now_ns)
     if is_due and not group.needs_reset:
         group.log.add("self-fencing", "error", "fence")
         if group.lifecycle.is_precautionary_stop:

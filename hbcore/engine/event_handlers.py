@@ -11,7 +11,7 @@ from typing import assert_never
 from hbcore.engine import controller
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import arp_trust, fencing, replication, two_node
+from hbcore.engine.policy import arp_trust, fence_causes, fencing, replication, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import ConfigVersion
@@ -358,7 +358,7 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
     args = (("device", device),)
     state.log.append(LogEvent(code, args, "info" if up else "warning", "link", device))
     # A direct cable regains its carrier while a crashed peer resets. That must not cost this node its turn to fence.
-    if up and not fencing.is_peer_down_elsewhere(state, device, now_ns):
+    if up and not fence_causes.is_peer_down_elsewhere(state, device, now_ns):
         state.membership.observing_since_ns = 0
     for group in state.groups.values():
         devices = {group.environment.device_of(ip) for ip in group.address_probe.ips}

@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
-from hbcore.engine.policy import eligibility, fencing, home, maintenance
+from hbcore.engine.policy import eligibility, fence_causes, fence_turns, home, maintenance
 from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.state import EngineState
@@ -265,7 +265,7 @@ def test_confirmation_that_is_older_than_a_heartbeat() -> None:
 
 def test_nodes_that_fence_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)))
-    monkeypatch.setattr(fencing, "_wins_by_count", lambda *_: True)
+    monkeypatch.setattr(fence_turns, "_wins_by_count", lambda *_: True)
     faults.inject(world, FaultSpec(0, "all-heartbeats"))
     assert run(world, 7) == {"F"}
 
@@ -273,7 +273,7 @@ def test_nodes_that_fence_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_fence_devices(build_cluster(2, 2, exclusive_groups=1)))
     world.fence_devices_fail = True  # so no node is powered off
-    monkeypatch.setattr(fencing, "_is_own_turn", lambda *_: True)
+    monkeypatch.setattr(fence_turns, "is_own_turn", lambda *_: True)
     faults.inject(world, FaultSpec(0, "heartbeats", 1, "eth0", detail="to"))
     assert run(world, 6) == {"F"}
     assert world.checker.counts["fencing-standby"] == world.checker.counts["fencing"] == 1
@@ -376,7 +376,7 @@ def test_group_that_is_never_adopted(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_failed_stop_without_a_fence(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_fence_devices(replace(PAIR, groups=(replace(PAIR.groups[0], exclusive=True),))))
-    monkeypatch.setattr(fencing, "_find_cause_or_obstacle", lambda *_: "")
+    monkeypatch.setattr(fence_causes, "_find_cause_or_obstacle", lambda *_: "")
     world.machines[0].agents[WEB, "httpd"] = AgentBehavior(failing=frozenset({"start", "stop"}))
     world.machines[0].kill_services()
     assert run(world, 100) == {"L1"}

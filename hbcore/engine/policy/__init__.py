@@ -21,7 +21,8 @@ The other modules serve both modes:
 * `home` keeps a group with manual failover on one node, and `delayed_takeover` waits longer for a lost owner.
 * `interruption` tells an outage from a planned move, for the status.
 * `maintenance` freezes a group, and adopts it again afterwards.
-* `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
+* `fencing` fences a node that is unreachable or has failed to stop a group. `fence_causes` says why, and `fence_turns`
+  which node goes first. `self_fencing` lets the watchdog reset this node instead.
 * `arp_trust` discards the probe replies that a network sends in place of a node that is off.
 * `admission` decides whether new group definitions may be committed.
 * `moves` orders the two versions that move a resource between groups.

@@ -12,7 +12,14 @@ from hbcore.engine.groups.blockers import SCRIPT_MISSING, START_ONLY_BLOCKERS, B
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import eligibility, fencing, health, home, influence, target_placement
+from hbcore.engine.policy import (
+    eligibility,
+    health,
+    home,
+    influence,
+    self_fencing,
+    target_placement,
+)
 from hbcore.engine.policy.target_placement import find_target, stable_for_ns
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import CheckHealth
@@ -98,7 +105,7 @@ def must_leave_for_agent(state: EngineState, group: Group, now_ns: int) -> bool:
     if not _has_lost_agent(group, now_ns):
         return False
     if group.exclusive:
-        return fencing.can_fence_this_node(state, group, now_ns)
+        return self_fencing.can_fence_this_node(state, group, now_ns)
     return bool(_choose_successor(state, group, now_ns))
 
 
@@ -110,7 +117,7 @@ def is_faulty_dependent(state: EngineState, group: Group, now_ns: int) -> bool:
         return True
     if not _has_lost_agent(group, now_ns):
         return False
-    return not group.exclusive or fencing.can_fence_this_node(state, group, now_ns)
+    return not group.exclusive or self_fencing.can_fence_this_node(state, group, now_ns)
 
 
 def _is_loading(state: EngineState, group: Group, blocker: str, now_ns: int) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.fencing import FenceCause
+from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.model.commands import Command
 from hbcore.model.effects import Effect, FenceNode, LogEvent, PersistState, RunOperation, SetLeases, Shutdown
 from hbcore.model.events import Event, GroupsAbandoned

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.policy.fencing import FenceCause
+from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig
 from hbcore.model.effects import CancelFence

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import fencing
-from hbcore.engine.policy.fencing import FenceCause
+from hbcore.engine.policy import fence_causes, fence_turns
+from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.engine.state import EngineState
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
 from hbcore.model.events import CarrierChanged
@@ -76,7 +76,7 @@ def list_own_turns(state: EngineState, offset_ns: int = 0) -> list[int]:
     first_ns = state.peer.two_way_ns + GRACE_S * SECOND + offset_ns
     delay_ns = state.peer.fence_delay_ns
     return [
-        turn for turn in range(-2, 7) if fencing._is_own_turn(state, state.peer, groups, first_ns + turn * delay_ns)
+        turn for turn in range(-2, 7) if fence_turns.is_own_turn(state, state.peer, groups, first_ns + turn * delay_ns)
     ]
 
 
@@ -208,7 +208,7 @@ def test_owner_spares_the_standby(doubt: str) -> None:
     sim.world.run(1.5)
     state = get_state(sim, 1)
     now_ns = sim.node(1).now
-    assert fencing._find_causes(state, state.peer, now_ns)
+    assert fence_causes.find_causes(state, state.peer, now_ns)
     match doubt:
         case "stopped group":
             state.groups[DATABASE].lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
@@ -221,7 +221,7 @@ def test_owner_spares_the_standby(doubt: str) -> None:
             state.membership.observing_since_ns = now_ns - SECOND
         case "contact":
             state.peer.two_way_ns = now_ns
-    assert not fencing._find_causes(state, state.peer, now_ns)
+    assert not fence_causes.find_causes(state, state.peer, now_ns)
 
 
 def test_no_turn_belongs_to_both_nodes() -> None:
@@ -282,12 +282,12 @@ def test_turns_count_from_the_first_heartbeat_if_contact_was_never_two_way() -> 
 def test_no_race_with_a_peer_that_has_left_or_was_never_heard(has_left: bool) -> None:
     state = get_standby(start(), host_answers=False)
     peer = state.peer
-    assert fencing._is_race(peer, FenceCause.REPLICA)
+    assert fence_turns.is_race(peer, FenceCause.REPLICA)
     if has_left:
         peer.left = True
     else:
         peer.heard_ns = 0
-    assert not fencing._is_race(peer, FenceCause.REPLICA)
+    assert not fence_turns.is_race(peer, FenceCause.REPLICA)
 
 
 @pytest.mark.parametrize("config", [PAIR, replace(PAIR, fencing=()), build_fenced(nodes=3)])

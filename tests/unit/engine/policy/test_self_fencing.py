@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.policy import fencing
+from hbcore.engine.policy import self_fencing
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import SetLeases
@@ -82,7 +82,7 @@ def test_group_that_has_failed_on_every_node_causes_no_reset(has_failed: bool) -
 
 def can_be_fenced(cluster: ScriptedCluster) -> bool:
     state = cluster.engine.state
-    return fencing.can_fence_this_node(state, state.groups[DATABASE], cluster.now)
+    return self_fencing.can_fence_this_node(state, state.groups[DATABASE], cluster.now)
 
 
 @pytest.mark.parametrize(

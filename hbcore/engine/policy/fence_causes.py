@@ -1,0 +1,256 @@
+"""Decide whether another node must be fenced, or what keeps it from being fenced (safety.md 11).
+
+Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
+that can run that group. There are three causes: the node has been unreachable for the grace period, it has failed to
+stop the group, or DRBD waits for it.
+
+In a pair with `arp_replies: untrusted`, an unreachable peer is also fenced for non-exclusive groups, which then count
+like exclusive ones in a fence race.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, NOT_STOPPED_BLOCKERS, Blocker, Obstacle
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
+from hbcore.engine.membership import off, quorum
+from hbcore.engine.membership.off import Purpose
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import eligibility, influence, replication
+from hbcore.engine.policy.two_node_inputs import decision_inputs
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus, has_stable_connectivity
+from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.model.heartbeat import Connectivity, OwnershipState
+
+TAKEOVER_IGNORES = NOT_STOPPED_BLOCKERS | CONSTRAINT_BLOCKERS  # these end with the loss of the fenced node
+
+
+class FenceCause(StrEnum):
+    """Why a node is fenced. Each value is the code of the log event."""
+
+    SILENT = "fencing"
+    DEAF = "fencing-one-way"  # it is heard, but receives nothing
+    STOP_FAILED = "fencing-stop-failed"
+    REPLICA = "fencing-replica"  # DRBD's fence-peer handler waits, and the node cannot be asked to outdate its disk
+
+
+def find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
+    verdicts = ((group, _find_cause_or_obstacle(state, peer, group, now_ns)) for group in state.groups.values())
+    return [(group, verdict) for group, verdict in verdicts if isinstance(verdict, FenceCause)]
+
+
+def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | str:
+    """Return why this node must fence the peer for the group, or else the obstacle; "" if fencing would not help."""
+    if not state.needs_off_proof(group) or state.maintenance_of(group.name) is not None:
+        return ""
+    if replication.needs_fencing(state, group, peer, now_ns):
+        return FenceCause.REPLICA
+    if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
+        return Obstacle.GRACE_PERIOD
+    if _is_blocked_on(state, peer, group, now_ns):
+        if not _is_expendable(state, peer, now_ns):
+            return Obstacle.PEER_NEEDED
+        cause = FenceCause.STOP_FAILED
+    elif not state.has_grace_expired(peer, group, now_ns):
+        return Obstacle.GRACE_PERIOD
+    elif _may_be_running_on(state, peer, group, now_ns):
+        cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
+    else:
+        return ""
+    if blocker := _find_takeover_blocker(state, peer, group, now_ns):
+        return blocker
+    # This node could not start the group either. Of two copies that do not stop, however, one must go.
+    if group.lifecycle.is_precautionary_stop or (
+        group.phase is GroupPhase.BLOCKED and cause is not FenceCause.STOP_FAILED
+    ):
+        return Obstacle.STOPPING
+    # With manual failover, a node that is heard may still be sending its last writes. An operator decides its fate.
+    return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else ""
+
+
+def _find_takeover_blocker(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
+    """Return why this node could not run the group even if the peer were fenced, or ""."""
+    ignored = NOT_STOPPED_BLOCKERS | {Blocker.OMITTED} | list_lifted_constraints(state, peer, group, now_ns)
+    return eligibility.find_local_blocker(state, group, now_ns, ignored)
+
+
+def list_lifted_constraints(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> set[Blocker]:
+    """Return the constraints of a dependent that is blocked on the peer, if fencing would move its primary too."""
+    report = peer.group_report(group.wire_id)
+    if not group.definition.runs_with or report is None or not report.is_blocked:
+        return set()
+    primary = influence.find_primary(state, group)
+    if primary.definition.has_manual_failover or primary.phase is GroupPhase.BLOCKED:  # it would not start here
+        return set()
+    if state.running_node(group.definition.runs_with[0], now_ns) == peer.name:
+        return {Blocker.TOGETHER}
+    is_held_up = bool(group.primaries) and peer.name in state.blocked_nodes(primary)
+    if is_held_up and not _find_takeover_blocker(state, peer, primary, now_ns):
+        return {Blocker.TOGETHER, Blocker.AFTER}
+    return set()
+
+
+def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has failed to stop the group, and fencing it would let this node run the group."""
+    report = peer.group_report(group.wire_id)
+    if not group.exclusive or report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
+        return False
+    if peer.heard_for_ns(now_ns) < peer.grace_ns:  # the outage may have held up the stop, as by suspending I/O
+        return False
+    if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
+        return False
+    return not report.unresolved or _is_start_waiting(state, group, now_ns)
+
+
+def _would_fail_again(group: Group, uptime_ns: int) -> bool:
+    """True for the failure timeout if this node went down while the group had failed here, probably by fencing.
+
+    If a service neither runs nor stops anywhere, the nodes would otherwise fence each other as fast as they boot.
+    A cleanup does not end this, because it would then fence the node that the operator has just repaired.
+    """
+    lifecycle = group.lifecycle
+    if group.phase is GroupPhase.BLOCKED:  # of two copies that do not stop, one must go
+        return False
+    return lifecycle.failed_before_restart and uptime_ns < lifecycle.failure_timeout_ns
+
+
+def _is_start_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if only nodes that must be fenced, and can all be spared, keep this node from starting the group."""
+    is_unstarted = group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running
+    if not is_unstarted and not (group.is_owner and state.nodes_delaying_edit(group, now_ns)):
+        return False
+    blocked = {name for name, report in state.peer_reports(group).items() if report.is_blocked}
+    if not quorum.is_quorate(state, [peer for peer in quorum.contact_peers(state, now_ns) if peer.name not in blocked]):
+        return False
+    return all(
+        name in blocked or state.has_grace_expired(state.peers[name], group, now_ns)
+        for name in state.nodes_not_stopped(group, now_ns)
+    )
+
+
+def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the cluster keeps its quorum without the peer, and other nodes can run every group that it holds."""
+    others = [other.name for other in quorum.contact_peers(state, now_ns) if other is not peer]
+    if not quorum.is_quorate(state, others):
+        return False
+    # Two nodes with a failed stop each must not fence each other.
+    if peer.name < state.node_name and any(group.phase is GroupPhase.BLOCKED for group in state.groups.values()):
+        return False
+    return can_replace(state, peer.name, [state.node_name, *others], now_ns)
+
+
+def can_replace(state: EngineState, node: str, successors: list[str], now_ns: int) -> bool:
+    """True if each group that `node` holds can run on one of the `successors`."""
+    return all(
+        any(not eligibility.find_blocker(state, other, group, now_ns, TAKEOVER_IGNORES) for other in successors)
+        for group in state.groups.values()
+        if state.running_node(group.name, now_ns) == node
+    )
+
+
+def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
+    contact = peer.state(now_ns)
+    if off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+        return False
+    is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
+    delays_edit = contact is PeerState.LOST and peer.name in state.nodes_delaying_edit(group, now_ns)
+    if group.is_owner and not is_vetoed and not delays_edit:
+        return False
+    report = peer.group_report(group.wire_id)
+    is_active = report is not None and report.state in ACTIVE_STATES
+    # The owner in a pair keeps a stopped group, and may start it at any time.
+    is_kept = not state.uses_majority and report is not None and report.ownership is OwnershipState.HOLDS
+    if contact is not PeerState.LOST and not (is_vetoed or is_active or is_kept):
+        return False  # it is heard, and reports that the group has stopped
+    if state.uses_majority:
+        suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
+        # A voter that has rebooted lacks the server's last report. It needs a proof, but may not be entitled to fence.
+        claimed_ns = now_ns - group.election.since_ns if group.election.vote == state.node_name else 0
+        if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name not in state.config.witnesses:
+            suspects.add(peer.name)
+        return peer.name in suspects and all(
+            state.peers[node].left or (node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns)
+            for node in suspects
+        )
+    if contact is PeerState.LOST:
+        return group.is_owner or group.decision == "F2"
+    # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
+    is_deaf = report is not None and report.connectivity is not Connectivity.OK
+    return is_deaf and has_stable_connectivity(decision_inputs(state, group, now_ns))
+
+
+def _is_vetoed_by_untrusted_reply(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a reply that only fencing can overrule keeps this node of a pair from starting the group.
+
+    That can also happen to the owner, if the peer is lost after a handover but before the address is reassigned.
+    """
+    if not state.config.fences_all_groups or group.phase is GroupPhase.RUNNING:
+        return False
+    return group.address_probe.address_status(now_ns) is VipStatus.PEER
+
+
+def is_peer_down_elsewhere(state: EngineState, device: str, now_ns: int) -> bool:
+    """True if probes on interfaces other than `device` show that the host of a pair's fenceable peer is down."""
+    if state.uses_majority or not state.config.trusts_arp or state.peer.name not in state.config.fenceable_nodes:
+        return False
+    groups = state.groups.values()
+    if any(group.environment.device == device for group in groups):
+        return False
+    answers = {decision_inputs(state, group, now_ns).peer_host_alive for group in groups}
+    return answers - {None} == {False}
+
+
+# -- Obstacles ---------------------------------------------------------------------------------------------------------
+
+
+def find_proof_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return why the group's lost owner has not been fenced yet. NEEDS_PROOF means that no node is going to do so."""
+    owner = state.peers[group.election.vote] if state.uses_majority else state.peer
+    if state.is_witness and quorum.count_voters(state, now_ns) < state.majority:
+        return Obstacle.NO_MAJORITY  # it accepts a confirmation only if a server has probed the owner
+    if owner.name not in state.config.fenceable_nodes or owner.fence_attempt.error:
+        return Obstacle.NEEDS_PROOF
+    if state.uses_majority and not owner.unreachable_since_ns:  # no majority has lost it, so no grace period runs
+        return Obstacle.NEEDS_PROOF
+    verdict = _find_cause_or_obstacle(state, owner, group, now_ns)
+    if isinstance(verdict, FenceCause) or state.is_being_fenced(owner.name):
+        return Obstacle.FENCING
+    if not verdict:
+        return Obstacle.NEEDS_PROOF
+    if blocker := _find_takeover_blocker(state, owner, group, now_ns):
+        return _infer_peers_obstacle(state, owner, group, blocker, now_ns)
+    return verdict
+
+
+def _infer_peers_obstacle(state: EngineState, owner: PeerView, group: Group, blocker: str, now_ns: int) -> str:
+    """Like `find_proof_obstacle`, on a node that does not fence because of `blocker`. Heartbeats carry no obstacles."""
+    live = {state.node_name, *state.live_peers(now_ns)}
+    survivors = [node for node in group.definition.prefer if node in live]
+    if survivors and all(map(state.is_standby, survivors)):
+        return Obstacle.SUCCESSORS_IN_STANDBY
+    ignored = {Blocker.PEER_NOT_READY}  # a node that waits for this very fencing reports that
+    reports = [
+        report
+        for node, report in state.peer_reports(group).items()
+        if node in survivors and not eligibility.find_blocker(state, node, group, now_ns, ignored)
+    ]
+    if not reports or not state.is_wanted(group.name):
+        return Obstacle.NO_SUCCESSOR if blocker == Blocker.WITNESS else blocker
+    vote = state.encode_vote(owner.name)
+    if any(report.located for report in reports) and all(report.vote != vote for report in reports):
+        return Obstacle.NEEDS_PROOF  # the servers saw a shutdown that this node has missed
+    return Obstacle.FENCING if state.has_grace_expired(owner, group, now_ns) else Obstacle.GRACE_PERIOD
+
+
+def find_failed_stop_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the obstacle of a group that runs nowhere because it has failed to stop on a live peer, or ""."""
+    live = state.live_peers(now_ns)
+    for name, report in state.peer_reports(group).items():
+        peer = state.peers[name]
+        if report.is_blocked and name in live and not state.running_node(group.name, now_ns):
+            is_needed = _find_cause_or_obstacle(state, peer, group, now_ns) == Obstacle.PEER_NEEDED
+            return Obstacle.PEER_NEEDED if is_needed and name in state.config.fenceable_nodes else Obstacle.PEER_BLOCKED
+    return ""

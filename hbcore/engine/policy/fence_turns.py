@@ -1,0 +1,134 @@
+"""Decide which node fences first, if several have a cause (safety.md 11, rule 4).
+
+With a majority, the nodes go in the order of their names, so that they do not all call the same device. The nodes of a
+pair take turns, so that they do not power each other off in a partition.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import eligibility
+from hbcore.engine.policy.fence_causes import FenceCause, list_lifted_constraints
+from hbcore.engine.state import EngineState, definition_differs
+from hbcore.model.config import SECOND
+from hbcore.model.heartbeat import GroupRunState, OwnershipState
+
+TURN_LENGTH_DIVISOR = 5  # a turn in a fence race lasts for this fraction of the fence delay
+TURNS_BY_COUNT = 3  # the standby's, the owner's, and the standby's again
+FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
+
+
+def compute_head_start_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
+    """Return this node's fencing delay, which grows with the number of eligible nodes whose names sort first.
+
+    A node that begins fencing sets a `FencingOverride`, and the others then wait for its result.
+    """
+    # A node that waits for this very fencing reports that it is not ready.
+    ignored = {Blocker.PEER_NOT_READY}
+    for group in groups:
+        ignored |= list_lifted_constraints(state, peer, group, now_ns)
+    nodes_ahead = sum(
+        any(
+            name in group.definition.prefer and not eligibility.find_blocker(state, name, group, now_ns, ignored)
+            for group in groups
+        )
+        for name in state.peers
+        if name < state.node_name and name != peer.name
+    )
+    return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
+
+
+def is_race(peer: PeerView, cause: FenceCause) -> bool:
+    """True unless the only peer is in contact, has left, or is merely queried for its power state."""
+    return cause is not FenceCause.STOP_FAILED and not peer.left and peer.heard_ns > 0
+
+
+def is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
+    """True if this node may fence its only peer now, on behalf of `groups` (safety.md 11, rule 4).
+
+    Turn 0 begins a grace period after the last contact, and another one after each fence delay. What a node observes
+    can make it miss a turn, but does not move one. The first turns alternate by the number of exclusive groups that
+    each node holds. A node takes them only if the peer knows its count, so two nodes that both do have compared the
+    same numbers. The later turns alternate by name.
+    """
+    contact_ns = (peer.two_way_ns or peer.heard_since_ns) - peer.echo_lag_ns
+    turn, elapsed_ns = divmod(now_ns - contact_ns - peer.grace_ns, peer.fence_delay_ns)
+    is_shared = _is_count_shared(state, peer)
+    is_standby = is_shared and not peer.fence_attempt.held_count and _count_peer_groups(state, peer) > 0
+    if is_standby and _may_owner_be_serving(state, peer, groups, now_ns):
+        if turn == 0:
+            return False
+    elif is_standby and turn >= TURNS_BY_COUNT - 1 and any(group.definition.takeover_delay_ns for group in groups):
+        return True  # a delayed or manual takeover has waited long enough, and the owner has had its turn
+    # The engine may step only once per heartbeat interval.
+    length_ns = max(peer.fence_delay_ns // TURN_LENGTH_DIVISOR, 3 * state.lease.keepalive_ns // 2)
+    if turn < 0 or elapsed_ns > length_ns:
+        return False
+    is_even = turn % 2 == 0
+    if turn < TURNS_BY_COUNT:
+        return is_shared and is_even == _wins_by_count(state, peer)
+    return is_even == (state.node_name < peer.name)
+
+
+def _can_owner_win(state: EngineState) -> bool:
+    """True in a pair whose nodes can fence each other, and can tell from ARP replies that the other's host is up."""
+    config = state.config
+    return not state.uses_majority and config.trusts_arp and len(config.fenceable_nodes) == len(config.nodes)
+
+
+def _may_owner_be_serving(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
+    """True if the silent owner's host still answers, so that the fault may be this node's, and the owner can fence."""
+    if not peer.is_report_expired(now_ns) or not _can_owner_win(state):
+        return False
+    return any(group.address_probe.vetoed or group.address_probe.peer_host_answered for group in groups)
+
+
+def _counts_as_held(ownership: OwnershipState, run_state: GroupRunState) -> bool:
+    """True if a group counts in a fence race. Both nodes must judge by the same fields of a heartbeat.
+
+    A stopped group keeps its owner, but must not give that node priority over one that serves clients.
+    """
+    return ownership is OwnershipState.HOLDS and run_state is not GroupRunState.STOPPED
+
+
+def _list_held_groups(state: EngineState) -> list[Group]:
+    """Return the groups that need fencing and that this node's heartbeats report as held."""
+    groups = filter(state.needs_off_proof, state.groups.values())
+    return [group for group in groups if _counts_as_held(group.ownership_state, group.lifecycle.run_state)]
+
+
+def _count_peer_groups(state: EngineState, peer: PeerView) -> int:
+    """Return how many groups that need fencing the peer last reported as held."""
+    reports = (peer.group_report(group.wire_id) for group in state.groups.values() if state.needs_off_proof(group))
+    return sum(report is not None and _counts_as_held(report.ownership, report.state) for report in reports)
+
+
+def track_held_groups(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    attempt = peer.fence_attempt
+    count = len(_list_held_groups(state))
+    if count != attempt.held_count or not attempt.held_since_ns:
+        attempt.held_count = count
+        attempt.held_since_ns = now_ns
+
+
+def _is_count_shared(state: EngineState, peer: PeerView) -> bool:
+    """True if the peer has echoed a heartbeat with this node's current count, and defines those groups identically."""
+    if peer.report_as_of_ns < peer.fence_attempt.held_since_ns:
+        return False
+    if state.config.fences_all_groups and peer.report.config_digest != state.config_sync.digest:
+        return False  # the peer may count only exclusive groups
+    return not any(definition_differs(peer, group) for group in _list_held_groups(state))
+
+
+def _wins_by_count(state: EngineState, peer: PeerView) -> bool:
+    """True if this node holds more exclusive groups than the peer or, on a tie, its name sorts first.
+
+    If only one node holds any, the other one wins, so that an ordinary failover is not delayed.
+    """
+    local_count = peer.fence_attempt.held_count
+    peer_count = _count_peer_groups(state, peer)
+    if local_count == peer_count:
+        return state.node_name < peer.name
+    return local_count == 0 or 0 < peer_count < local_count
