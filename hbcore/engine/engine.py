@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.engine import controller, event_handlers, idle_groups, node_report, reconcile
 from hbcore.engine.checkpoint import Checkpoint
+from hbcore.engine.groups.address_probe import VETO_INTERVAL_NS
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
@@ -560,6 +561,8 @@ class Engine:
             interval_ns = max(interval_ns, INELIGIBLE_PROBE_INTERVAL_DEADTIMES * lease.deadtime_ns)
         if routine:  # limit the rate, since every host on the network receives each probe
             interval_ns = max(interval_ns, cycle_ns)
+        if ineligible and (group.exclusive or address_probe.vetoed) and state.peer.state(now_ns) is PeerState.LOST:
+            interval_ns = VETO_INTERVAL_NS  # an operator may cut its power at any moment, and confirm that
         if not routine and not peer_suspect:
             interval_ns = lease.lease_ns // 2  # extra evidence for the lease, in case heartbeats are lost
         due_ns = address_probe.round_start_ns + interval_ns

@@ -264,19 +264,26 @@ def test_confirmation_that_is_older_than_a_heartbeat() -> None:
 
 
 def test_nodes_that_fence_each_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    world = start(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)))
+    world = start(replace(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)), trusts_arp=False))
     monkeypatch.setattr(fence_turns, "_wins_by_count", lambda *_: True)
     faults.inject(world, FaultSpec(0, "all-heartbeats"))
     assert run(world, 7) == {"F"}
 
 
-def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fence_of_a_silent_peer_whose_host_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_fence_devices(build_cluster(2, 2, exclusive_groups=1)))
+    monkeypatch.setattr(fence_causes, "_find_reason_to_spare", lambda *_: "")
+    faults.inject(world, FaultSpec(0, "all-heartbeats"))
+    assert run(world, 7) == {"F"}
+
+
+def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = start(replace(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)), trusts_arp=False))
     world.fence_devices_fail = True  # so no node is powered off
     monkeypatch.setattr(fence_turns, "is_own_turn", lambda *_: True)
-    faults.inject(world, FaultSpec(0, "heartbeats", 1, "eth0", detail="to"))
+    faults.inject(world, FaultSpec(0, "all-heartbeats"))
     assert run(world, 6) == {"F"}
-    assert world.checker.counts["fencing-standby"] == world.checker.counts["fencing"] == 1
+    assert world.checker.counts["fencing"] == 2
 
 
 def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.MonkeyPatch) -> None:

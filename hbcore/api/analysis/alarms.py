@@ -204,6 +204,7 @@ ALARMS: dict[str, AlarmKind] = {
     "split-location-mismatch":      AlarmKind("disagreement", "warning", "", None, "contact"),
     "why-vip-answers":              AlarmKind("group-down", "critical", "group", SOON, "contact", is_peer_alive=True),
     "why-host-answers":             AlarmKind("group-down", "critical", "group", SOON, "contact", is_peer_alive=True),
+    "why-fencing-withheld":         AlarmKind("group-down", "critical", "group", SOON, "contact", is_peer_alive=True),
     "why-still-answers":            AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-started-alone":            AlarmKind("group-down", "critical", "group", SOON, "contact"),
     "why-node-list-differs":        AlarmKind("group-down", "critical", "group", SOON, "contact"),

@@ -1084,6 +1084,8 @@ class _Narrator:
             return self._advise("firewall", command="hbctl system firewall", view="links", node=node)
         if kind == "node-unclean":
             return NextAction(text=_to_message(coded("remedy-pcmk-alarm-unclean-alive", node=node)))
+        if "why-fencing-withheld" in self._codes and node in self._silent_nodes:
+            return self._advise("restore-or-fence", action=Action(verb="fence", node=node), view="links", node=node)
         if self._has_sign_of_life():
             return self._advise("repair-network", view="links", node=node)
         if kind != "no-quorum" and (advice := self._advise_on_proof()) is not None:

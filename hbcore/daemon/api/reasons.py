@@ -36,7 +36,7 @@ GROUP_STATES: dict[GroupRunState, GroupState] = {
     GroupRunState.UNKNOWN: "unknown",
 }
 # The group's owner is lost, but has not stopped it.
-STILL_SERVED_CODES = ("vip-answers", "left-blocked", Blocker.STILL_ANSWERS)
+STILL_SERVED_CODES = ("vip-answers", "left-blocked", Blocker.STILL_ANSWERS, Obstacle.FENCING_WITHHELD)
 # These announce a takeover or a start, which does not happen while no node may promote its DRBD replica.
 TAKEOVER_PROGRESS_CODES = (
     "why-fencing",

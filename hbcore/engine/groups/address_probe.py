@@ -48,6 +48,7 @@ class AddressProbe(Struct):
     foreign_macs: tuple[bytes, ...] = ()  # foreign hosts that answered in the last round
     peer_host_answered: bool | None = None  # whether a base address answered in the last round; None if unknown
     peer_host_seen_ns: int = 0  # start of the last round in which a base address answered
+    peer_confirmed_ns: int = 0  # start of the last round in which the peer itself, and no cache, answered at all
     peer_silent_since_ns: int = 0  # start of the series of rounds in which the peer answered for no address at all
     ping_target_seen_ns: int = 0  # start of the last round in which the ping target answered
     peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
@@ -130,6 +131,8 @@ class AddressProbe(Struct):
         self.round_start_ns, self.round_end_ns = event.started_ns, event.ended_ns
         if self.peer_host_answered:
             self.peer_host_seen_ns = event.started_ns
+        if any(reply.confirmed and reply.mac in cluster_macs for reply in event.replies):
+            self.peer_confirmed_ns = event.started_ns
         if event.neighbours:
             if event.started_ns - self.neighbour_seen_ns > FRESH_ROUNDS * ROUND_NS:
                 self.neighbour_since_ns = event.started_ns
@@ -221,6 +224,10 @@ class AddressProbe(Struct):
         if not self.neighbour_since_ns or now_ns - self.neighbour_seen_ns > FRESH_ROUNDS * ROUND_NS:
             return False
         return self.neighbour_seen_ns - self.neighbour_since_ns >= self.deadtime_ns
+
+    def is_peer_answering(self, now_ns: int) -> bool:
+        """True if the peer answered for an address in the latest round. A veto outlasts that by a deadtime."""
+        return self.address_status(now_ns) is VipStatus.PEER and not self.silent_since_ns
 
     def is_fresh(self, now_ns: int) -> bool:
         """True if the last completed round is recent enough to base a decision on."""

@@ -107,6 +107,7 @@ class Obstacle(StrEnum):
     NEEDS_PROOF = "waits-for-fencing"
     GRACE_PERIOD = "grace-period"
     FENCING = "fencing"
+    FENCING_WITHHELD = "fencing-withheld"  # two nodes: the host of the silent peer still answers
     SUCCESSORS_IN_STANDBY = "fencing-awaits-online"
     NO_SUCCESSOR = "fencing-no-successor"
     # A stop has failed on a live peer.
@@ -168,6 +169,7 @@ AWAITS_OTHER_NODES = frozenset(
         Blocker.WITNESS,
         Obstacle.LEFT_TO_PEER,
         Obstacle.FENCING,
+        Obstacle.FENCING_WITHHELD,
         Obstacle.GRACE_PERIOD,
         Obstacle.NEEDS_PROOF,
         Obstacle.NO_SUCCESSOR,

@@ -147,7 +147,7 @@ class PeerView(Struct):
     group_reports: dict[int, GroupReport] = field(default_factory=dict)  # by wire ID
     group_histories: dict[int, PeerGroupHistory] = field(default_factory=dict)  # by wire ID
     change_count: int = 0  # incremented when the report changes or the peer restarts
-    has_matched_overrides: bool = False  # it has reported this node's overrides since `heard_since_ns`
+    has_matched_overrides: bool = False  # it has reported this node's overrides since any gap or cleanup
     macs: tuple[bytes, ...] = ()  # MAC addresses of its service interfaces, possibly learned by an earlier daemon
     base_ips: tuple[str, ...] = ()  # the permanent IP addresses of those interfaces
     left: bool = False  # the peer announced a clean shutdown

@@ -51,7 +51,7 @@ from hbcore.engine.policy.target_placement import (
     locate_group,
     place_groups,
 )
-from hbcore.engine.policy.two_node_table import PeerState, VipStatus
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import STOPPED_STATES, EngineState, definition_differs
 from hbcore.model.commands import (
     MAINTENANCE_VERBS,
@@ -190,6 +190,8 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
         override = state.overrides.get(CleanupOverride, group.name)
         if override is not None and override.version > group.cleanup_version:
             group.cleanup_version = override.version
+            for peer in state.peers.values():  # what they have reported so far may predate it
+                peer.has_matched_overrides = False
             _clear_failures(group, now_ns, confirms_stop=override.confirms_stop)
 
 
@@ -1187,7 +1189,7 @@ def _require_silence(state: EngineState, node: str, now_ns: int) -> None:
         if state.uses_majority and state.peers[node] not in state.silent_holders(group, now_ns):
             continue
         # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
-        if (state.uses_majority or state.peer_macs) and group.address_probe.address_status(now_ns) is VipStatus.PEER:
+        if (state.uses_majority or state.peer_macs) and group.address_probe.is_peer_answering(now_ns):
             raise CommandRefusedError(
                 "fence-vip-responds", node=node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
             )

@@ -4,8 +4,13 @@ Unless an operator requests it, a node is fenced only if it keeps an exclusive g
 that can run that group. There are three causes: the node has been unreachable for the grace period, it has failed to
 stop the group, or DRBD waits for it.
 
-In a pair with `arp_replies: untrusted`, an unreachable peer is also fenced for non-exclusive groups, which then count
-like exclusive ones in a fence race.
+In a pair, silence alone does not fence a peer whose host still answers. From one side, a hung peer looks exactly like a
+firewall on either node, and no third node can settle it. Whichever node fenced first would be wrong in some of these
+cases, and would power off a healthy database. So neither does: a host that hangs is reset by its own watchdog, and then
+stops answering.
+
+With `arp_replies: untrusted`, a reply says nothing about the host. A pair then fences an unreachable peer regardless,
+and also for non-exclusive groups.
 """
 
 from __future__ import annotations
@@ -46,7 +51,10 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
     if not state.needs_off_proof(group) or state.maintenance_of(group.name) is not None:
         return ""
     if replication.needs_fencing(state, group, peer, now_ns):
-        return FenceCause.REPLICA
+        report = peer.group_report(group.wire_id)
+        # A replica that was promoted by hand on the standby must not get the serving owner fenced.
+        is_standby = not group.is_owner and report is not None and report.ownership is OwnershipState.HOLDS
+        return (is_standby and _find_reason_to_spare(state, peer, group, now_ns)) or FenceCause.REPLICA
     if peer.state(now_ns) is PeerState.LOST and replication.is_peer_booting(state, group, peer, now_ns):
         return Obstacle.GRACE_PERIOD
     if _is_blocked_on(state, peer, group, now_ns):
@@ -66,8 +74,31 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
         group.phase is GroupPhase.BLOCKED and cause is not FenceCause.STOP_FAILED
     ):
         return Obstacle.STOPPING
+    if cause is not FenceCause.STOP_FAILED and (obstacle := _find_reason_to_spare(state, peer, group, now_ns)):
+        return obstacle
     # With manual failover, a node that is heard may still be sending its last writes. An operator decides its fate.
     return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else ""
+
+
+def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
+    """Return the obstacle if the only peer's host answers, and nothing is known against it but a lack of contact.
+
+    The host gets a grace period of its own. Otherwise, once the heartbeats are blocked, the loss of a single probe
+    would cost it its power. After a power loss, both periods run at the same time.
+    """
+    if state.uses_majority or not state.config.trusts_arp or not peer.heard_ns:  # one that was never heard is queried
+        return ""
+    if report := peer.group_report(group.wire_id):
+        receives_nothing = peer.state(now_ns) is PeerState.ONE_WAY and report.connectivity is Connectivity.FAILED
+        if receives_nothing or (report.is_blocked and peer.has_matched_overrides):
+            return ""
+    probes = [other.address_probe for other in state.groups.values()]
+    answered_ns = max(probe.peer_confirmed_ns for probe in probes)
+    # Only completed rounds count. The time since the last one shows nothing.
+    silent_ns = max(probe.round_end_ns for probe in probes) - answered_ns
+    if not answered_ns or silent_ns >= peer.grace_ns:
+        return ""
+    return Obstacle.FENCING_WITHHELD if silent_ns < state.lease.deadtime_ns else Obstacle.GRACE_PERIOD
 
 
 def _find_takeover_blocker(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:
@@ -98,6 +129,8 @@ def _is_blocked_on(state: EngineState, peer: PeerView, group: Group, now_ns: int
     if not group.exclusive or report is None or not report.is_blocked or not peer.is_in_contact(now_ns):
         return False
     if peer.heard_for_ns(now_ns) < peer.grace_ns:  # the outage may have held up the stop, as by suspending I/O
+        return False
+    if not peer.has_matched_overrides:  # the report may predate a cleanup
         return False
     if report.failed and _would_fail_again(group, uptime_ns=now_ns - peer.pulse_started_ns):
         return False

@@ -57,11 +57,8 @@ def is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns:
     turn, elapsed_ns = divmod(now_ns - contact_ns - peer.grace_ns, peer.fence_delay_ns)
     is_shared = _is_count_shared(state, peer)
     is_standby = is_shared and not peer.fence_attempt.held_count and _count_peer_groups(state, peer) > 0
-    if is_standby and _may_owner_be_serving(state, peer, groups, now_ns):
-        if turn == 0:
-            return False
-    elif is_standby and turn >= TURNS_BY_COUNT - 1 and any(group.definition.takeover_delay_ns for group in groups):
-        return True  # a delayed or manual takeover has waited long enough, and the owner has had its turn
+    if is_standby and turn >= TURNS_BY_COUNT - 1 and any(group.definition.takeover_delay_ns for group in groups):
+        return True  # a delayed takeover has waited long enough, and the owner has had its turn
     # The engine may step only once per heartbeat interval.
     length_ns = max(peer.fence_delay_ns // TURN_LENGTH_DIVISOR, 3 * state.lease.keepalive_ns // 2)
     if turn < 0 or elapsed_ns > length_ns:
@@ -70,19 +67,6 @@ def is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns:
     if turn < TURNS_BY_COUNT:
         return is_shared and is_even == _wins_by_count(state, peer)
     return is_even == (state.node_name < peer.name)
-
-
-def _can_owner_win(state: EngineState) -> bool:
-    """True in a pair whose nodes can fence each other, and can tell from ARP replies that the other's host is up."""
-    config = state.config
-    return not state.uses_majority and config.trusts_arp and len(config.fenceable_nodes) == len(config.nodes)
-
-
-def _may_owner_be_serving(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
-    """True if the silent owner's host still answers, so that the fault may be this node's, and the owner can fence."""
-    if not peer.is_report_expired(now_ns) or not _can_owner_win(state):
-        return False
-    return any(group.address_probe.vetoed or group.address_probe.peer_host_answered for group in groups)
 
 
 def _counts_as_held(ownership: OwnershipState, run_state: GroupRunState) -> bool:

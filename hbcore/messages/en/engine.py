@@ -649,6 +649,7 @@ MESSAGES: dict[str, str] = {
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
     "self-fencing": "{group}: failed to stop, so the watchdog will reset this node to let another one take over",
     "fencing-one-way": "fencing {node}: it may be running a group but has stopped receiving network traffic",
+    # Only in the histories that 1.0.0 has stored.
     "fencing-standby": "fencing the standby {node}: it has stopped receiving heartbeats, and could fence the owner",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
     "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
@@ -695,6 +696,8 @@ MESSAGES: dict[str, str] = {
     "why-peer-blocked": "it failed to stop on {blocked}",
     "why-peer-needed": "it failed to stop on {blocked}, which is not fenced: the other nodes could not replace it",
     "why-fencing": "waiting until its previous node is fenced",
+    "why-fencing-withheld": "no failover: {peer} sends no heartbeats, but its host still answers, so it is fenced only "
+    "by `hbctl node fence {peer}`",
     "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "

@@ -158,6 +158,7 @@ MESSAGES: dict[str, str] = {
     "step-restore-or-confirm": "Bring back {node}, or make sure that it is powered off and confirm that",
     "step-confirm-off": "Make sure that {node} is powered off, then confirm it",
     "step-start-or-fence": "Start the cluster software on {node}, or fence the node",
+    "step-restore-or-fence": "Restore the heartbeats of {node}. Only if it has hung, fence it",
     "step-await-fencing": "Wait until the fence device confirms that {node} is off",
     "step-start-group": "Bring back {node}, or start {group} without it",
     "step-start-or-resume": "Start {node}, or end the maintenance so that another node takes over {group}",

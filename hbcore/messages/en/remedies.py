@@ -19,6 +19,8 @@ MESSAGES: dict[str, str] = {
     "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
     "remedy-why-host-answers": "To fail over, power {peer} off, then run `hbctl fence confirm {peer}`. If the network "
     "answers for it, add --ignore-arp, and see `arp_replies: untrusted` in hbcore.yaml",
+    "remedy-why-fencing-withheld": "If {peer} has hung, run `hbctl node fence {peer}`. If the network answers even for "
+    "machines that are off, see `arp_replies: untrusted` in hbcore.yaml",
     "remedy-why-still-answers": "If the node is off and the network answers for it, run `hbctl fence confirm NODE "
     "--ignore-arp`, and see `arp_replies: untrusted` in hbcore.yaml",
     "remedy-why-started-alone": "Start hbcored on {peer} if you can. Use `hbctl fence confirm` only if {peer} is off, "

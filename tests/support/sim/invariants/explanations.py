@@ -152,6 +152,8 @@ def _is_real(code: str, machine: SimMachine, group: GroupDef) -> bool:
             return is_noisy(world) or not all(network.can_ping(one.index) for one in members)
         case Obstacle.ADDRESS_ANSWERS | Obstacle.HOST_ANSWERS | Obstacle.ONE_WAY:
             return is_split and (bool(network.arp_table) or any(peer.powered for peer in machine.peers))
+        case Obstacle.FENCING_WITHHELD:
+            return is_split and (bool(network.arp_table) or machine.peer.powered) and bool(machine.config.fencing)
         case Obstacle.FENCING | Obstacle.GRACE_PERIOD:
             return is_split and bool(machine.config.fenceable_nodes)
         case Obstacle.NO_MAJORITY | Obstacle.NEEDS_PROOF | Obstacle.INITDEAD | Blocker.STARTED_ALONE:

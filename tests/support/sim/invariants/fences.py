@@ -1,6 +1,7 @@
 """Check invariant F: every automatic fence and every watchdog reset has a cause (safety.md 11).
 
 The target is not healthy and in contact, and was not seen to leave cleanly. The fencer has a group to run.
+In a pair, a host that answers is not fenced for silence alone.
 Two nodes never power each other off, and the turns of a pair are a fence delay apart, even if the devices fail.
 """
 
@@ -13,10 +14,20 @@ from hbcore.model.commands import Command
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS
 from tests.support.sim.invariants.commands import CommandLedger
-from tests.support.sim.invariants.history import WorldHistory, is_responsive
+from tests.support.sim.invariants.history import WorldHistory, is_noisy, is_responsive
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
+
+PROBE_DELAY_NS = SECOND  # a node that is about to fence has probed its peer within this time
+
+
+def _answers(machine: SimMachine) -> bool:
+    """True if the machine belongs to a pair that trusts ARP replies, and answers its peer's probes."""
+    if machine.config.uses_majority or len(machine.peers) != 1 or not machine.peer.config.trusts_arp:
+        return False
+    is_up = machine.powered and not machine.paused and not is_noisy(machine.world)
+    return is_up and machine.world.network.can_exchange_arp(machine.index, machine.peer.index)
 
 
 class FenceChecker:
@@ -29,6 +40,7 @@ class FenceChecker:
         self._fenced_ns: dict[tuple[SimMachine, SimMachine], int] = {}  # by fencer and target
         self._turns_ns: dict[SimMachine, int] = {}  # when each node of a pair last began to fence its unreachable peer
         self._has_manual_fence = False
+        self._answering_since_ns: dict[SimMachine, int] = {}  # by node of a pair, while its peer's probes reach it
 
     def on_command(self, command: Command) -> None:
         self._has_manual_fence |= command.device
@@ -44,8 +56,9 @@ class FenceChecker:
         self._turns_ns[fencer] = fencer.world.now
 
     def sample(self) -> None:
-        """End the race of nodes that hear each other again."""
-        nodes = self._history.nodes
+        """Note which hosts answer, and end the race of nodes that hear each other again."""
+        nodes, now_ns = self._history.nodes, self._history.world.now
+        self._answering_since_ns = {one: self._answering_since_ns.get(one, now_ns) for one in filter(_answers, nodes)}
         for fencer in list(self._turns_ns):
             peer = fencer.peers[0]
             if peer in nodes[fencer].audible_since_ns and fencer in nodes[peer].audible_since_ns:
@@ -92,6 +105,15 @@ class FenceChecker:
     def is_reset_justified(self, machine: SimMachine) -> bool:
         """True if the machine has had a fault recently. After an earlier one, it had time to feed its watchdog."""
         return machine.world.now - self._history.nodes[machine].troubled_ns <= WATCHDOG_NS // 2
+
+    def is_for_silence_alone(self, target: SimMachine) -> bool:
+        """True if the node of a pair has been answering probes, and could not have reported a fault."""
+        world, record = target.world, self._history.nodes[target]
+        if not _answers(target) or world.now - self._answering_since_ns.get(target, world.now) < PROBE_DELAY_NS:
+            return False
+        has_lost_ping_node = world.network.has_ping_node and world.now - record.ping_gap_ns < PROBE_DELAY_NS
+        is_heard = is_responsive(target) and world.network.has_heartbeat_path(target.index, target.peer.index)
+        return not record.failed_stop_ns and not (is_heard and has_lost_ping_node)
 
     def find_objection(self, fencer: SimMachine, node: str) -> str:
         """Return why the node must not be fenced, or ""."""

@@ -125,6 +125,9 @@ class StrictChecks:
         elif type(effect) is LogEvent and effect.code in list(FenceCause):
             if objection := self.fences.find_objection(machine, effect.about):
                 self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
+            is_for_silence = effect.code in (FenceCause.SILENT, FenceCause.DEAF) and not machine.config.uses_majority
+            if is_for_silence and self.fences.is_for_silence_alone(machine.peer):
+                self._report("F", "", f"{machine.name} fences {effect.about} for silence alone, but its host answers")
             if effect.code != FenceCause.STOP_FAILED:  # nodes that are in contact do not race
                 self.fences.on_turn(machine)
                 if conflict := self.fences.find_turn_conflict(machine):

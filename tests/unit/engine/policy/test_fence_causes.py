@@ -344,15 +344,15 @@ def test_reload_does_not_spend_the_proof_of_a_power_fence() -> None:
     assert "replica-peer-off" in cluster.codes
 
 
-def test_standby_whose_handler_waits_for_its_turn_reports_fencing() -> None:
-    """An administrator has promoted the replica by hand. The owner's host answers, so the owner goes first."""
+def test_handler_on_the_standby_does_not_fence_an_owner_whose_host_answers() -> None:
+    """An administrator has promoted the replica by hand."""
     cluster = start_replicated()
     cluster.silence("node1")
     cluster.peers["node1"].answers_for = set(cluster.engine.state.peer_base_ips)
     cluster.step(ReplicaChanged("r0", replace(DISCONNECTED, primary=True, suspended=True)))
     cluster.step(ExclusionRequested("r0", "1"))
     cluster.run(GRACE_MS)
-    assert (cluster.fenced, cluster.obstacle) == ([], Obstacle.FENCING)
+    assert (cluster.fenced, cluster.obstacle) == ([], Obstacle.FENCING_WITHHELD)
 
 
 # -- The first turn in a pair ------------------------------------------------------------------------------------------

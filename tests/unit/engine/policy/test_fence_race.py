@@ -1,4 +1,4 @@
-"""Which node of a pair fences the other, and in which turn (safety.md 11, rule 4).
+"""Whether a node of a pair fences the other, and in which turn (safety.md 11, rule 4).
 
 The devices fail, so that both nodes get their turns. Unless stated otherwise, node1 runs the database.
 """
@@ -8,12 +8,15 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.engine.controller import find_obstacle
+from hbcore.engine.groups.address_probe import AddressProbe
+from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import fence_causes, fence_turns
 from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.engine.state import EngineState
-from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, ClusterConfig, Timing
-from hbcore.model.events import CarrierChanged
+from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
+from hbcore.model.events import CarrierChanged, ProbeFinished, ProbeReply
 from tests.support.engine.majority import DB, MajoritySim
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.cluster.daemon import AgentBehavior
@@ -80,37 +83,86 @@ def list_own_turns(state: EngineState, offset_ns: int = 0) -> list[int]:
     ]
 
 
-def get_standby(sim: MajoritySim, *, host_answers: bool) -> EngineState:
-    state = get_state(sim, 2)
-    for group in state.groups.values():
-        group.address_probe.peer_host_answered = host_answers
-    return state
+def get_obstacle(sim: MajoritySim, number: int) -> str:
+    state = get_state(sim, number)
+    return find_obstacle(state, state.groups[DATABASE], sim.node(number).now)
 
 
-def test_owner_fences_a_standby_that_has_stopped_hearing_it() -> None:
-    sim = start_with_deaf_standby()
-    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
+@pytest.mark.parametrize("groups", [1, 2])
+@pytest.mark.parametrize("has_ping_node", [True, False])
+@pytest.mark.parametrize("paths", [[(0, 1)], [(1, 0)], [(0, 1), (1, 0)]], ids=["standby deaf", "owner deaf", "both"])
+def test_lost_heartbeats_fence_no_host_that_answers(
+    paths: list[tuple[int, int]], has_ping_node: bool, groups: int
+) -> None:
+    config = build_fenced(groups=groups)
+    sim = start(config if has_ping_node else replace(config, pings=()))
+    owners = [sim.owners(group.name) for group in config.groups]
+    sim.world.network.heartbeats_cut.update((DEVICE, *path) for path in paths)
+    assert run_turns(sim, 4) == []
+    assert [sim.owners(group.name) for group in config.groups] == owners
+    assert get_obstacle(sim, 2) == (Obstacle.FENCING_WITHHELD if (0, 1) in paths else Obstacle.ONE_WAY)
 
 
-@pytest.mark.parametrize("verb", ["standby", "maintenance-on"])
-def test_owner_fences_a_deaf_standby_that_may_not_take_over_yet(verb: str) -> None:
-    """If it were spared, a later `hbctl online` could let it fence the owner first."""
+def test_hung_owner_is_fenced_in_the_first_turn_after_its_host_has_been_silent_for_the_grace_period() -> None:
     sim = start()
-    assert sim.node(1).run_command(verb, "node2") == ""
-    sim.world.run(0.5)
-    sim.world.network.heartbeats_cut.add((DEVICE, 0, 1))
-    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY)]
+    sim.node(1).freeze()
+    sim.world.schedule(3 * SECOND, sim.node(1).power_off)
+    assert run_turns(sim, 2) == [(2, "node2", FenceCause.SILENT)]
 
 
-def test_deaf_standby_that_stops_hbcored_is_not_fenced() -> None:
+def test_operator_can_fence_a_hung_owner() -> None:
+    sim = start()
+    sim.world.fence_devices_fail = False
+    sim.node(1).freeze()
+    assert run_turns(sim, 1) == []
+    assert sim.node(2).run_command("fence", "node1", device=True) == ""
+    sim.world.run(4)
+    assert sim.owners(DATABASE) == ["node2"]
+
+
+def test_short_gap_in_the_replies_does_not_fence_a_host_whose_heartbeats_are_blocked() -> None:
     sim = start_with_deaf_standby()
-    sim.node(2).request_shutdown()
-    assert run_turns(sim, 2) == []
+    world, turn_ns = sim.world, (GRACE_S + 2 * DELAY_S) * SECOND
+    world.schedule(turn_ns - SECOND, lambda: setattr(world.network, "lan_cut", True))
+    world.schedule(turn_ns + 600 * MS, lambda: setattr(world.network, "lan_cut", False))
+    assert run_turns(sim, 3) == []
 
 
-def test_deaf_standby_of_a_manual_group_causes_no_fencing() -> None:
-    sim = start_with_deaf_standby(replace(PAIR, groups=(replace(PAIR.groups[0], takeover_delay_ns=MANUAL_TAKEOVER),)))
-    assert run_turns(sim, 2) == []
+def test_reply_from_a_cache_does_not_protect_a_host() -> None:
+    mac = bytes(6)
+    probe = AddressProbe((), SECOND, peer_base_ips=("10.0.0.1",))
+    for at_ns, is_confirmed in ((SECOND, True), (2 * SECOND, False)):
+        result = ProbeFinished(1, at_ns, at_ns + MS, (ProbeReply("10.0.0.1", mac, is_confirmed),))
+        probe.record_round(result, (mac,), (), veto=True, expected=False)
+    assert probe.peer_confirmed_ns == SECOND
+
+
+def test_owner_that_falls_silent_after_a_failed_stop_is_fenced_although_its_host_answers() -> None:
+    sim = start()
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    sim.node(1).request_shutdown()
+    sim.world.run(4 * GRACE_S)
+    state = get_state(sim, 2)
+    assert state.groups[DATABASE].address_probe.peer_host_answered
+    assert [cause for _, cause in fence_causes.find_causes(state, state.peer, sim.node(2).now)] == [FenceCause.SILENT]
+
+
+@pytest.mark.parametrize("delay_ms", range(0, 10_000, 1300))
+@pytest.mark.parametrize("deadtime_s", [0.5, 3])
+def test_confirmation_is_accepted_two_seconds_after_the_power_of_a_hung_owner_was_cut(
+    deadtime_s: float, delay_ms: int
+) -> None:
+    deadtime_ns = int(deadtime_s * SECOND)
+    timing = Timing(100 * MS, deadtime_ns // 2, deadtime_ns, deadtime_ns, deadtime_ns)
+    sim = start(replace(PAIR, fencing=(), timing=timing))
+    assert sim.node(2).run_command("standby", "node2") == ""  # so it may not take over
+    sim.world.run(1)
+    sim.node(1).freeze()
+    sim.world.run(deadtime_s + 2 + delay_ms / 1000)
+    assert sim.node(2).run_command("fence", "node1") == "fence-vip-responds"
+    sim.node(1).power_off()
+    sim.world.run(2)
+    assert sim.node(2).run_command("fence", "node1") == ""
 
 
 def test_standby_goes_first_after_a_power_loss() -> None:
@@ -153,45 +205,26 @@ def test_standby_goes_first_if_the_owner_reports_that_it_receives_nothing() -> N
     ("config", "fencers"),
     [
         pytest.param(replace(PAIR, trusts_arp=False), ["node2"], id="untrusted ARP"),
-        pytest.param(replace(PAIR, fencing=PAIR.fencing[:1]), ["node2"], id="standby without a device"),
-        pytest.param(replace(PAIR, fencing=PAIR.fencing[1:]), [], id="owner without a device"),
         pytest.param(build_fenced(nodes=3), [], id="majority"),
     ],
 )
-def test_owner_has_no_priority(config: ClusterConfig, fencers: list[str]) -> None:
+def test_replies_protect_the_owner_only_if_trusted_in_a_pair(config: ClusterConfig, fencers: list[str]) -> None:
     assert run_turns(start_with_deaf_standby(config), 1) == [(0, node, FenceCause.SILENT) for node in fencers]
 
 
-def test_deaf_peer_that_runs_a_database_is_no_standby() -> None:
-    assert run_turns(start_with_deaf_standby(build_fenced(groups=2)), 1) == [(1, "node2", FenceCause.SILENT)]
+def test_nodes_of_a_partition_take_turns() -> None:
+    sim = start(build_fenced(groups=2))
+    sim.world.network.pairs_cut.add(DEVICE)
+    assert run_turns(sim, 1) == [(0, "node1", FenceCause.SILENT), (1, "node2", FenceCause.SILENT)]
 
 
-def test_deaf_peer_whose_database_is_stopped_is_a_standby() -> None:
+def test_stopped_database_does_not_count_in_a_race() -> None:
     sim = start(build_fenced(groups=2))
     assert sim.node(1).run_command("group-stop", group="mysqld1") == ""
     sim.world.run(2)
     assert get_state(sim, 2).groups["mysqld1"].is_owner
-    sim.world.network.heartbeats_cut.add((DEVICE, 0, 1))
-    assert run_turns(sim, 2) == [(1, "node1", FenceCause.DEAF_STANDBY), (2, "node2", FenceCause.SILENT)]
-
-
-def test_deaf_peer_that_becomes_a_standby_during_its_turn_is_not_fenced_in_that_turn() -> None:
-    sim = start_with_deaf_standby(build_fenced(groups=2))
-    sim.world.fence_devices_fail = False
-    sim.world.power_off_delay_ns = SECOND
-    sim.world.run(GRACE_S + DELAY_S)
-    assert sim.checker.counts[FenceCause.SILENT] == 1
-    assert sim.node(2).run_command("group-stop", group="mysqld1") == ""
-    sim.world.run(0.9)
-    assert sim.owners("mysqld1") == []
-    assert [entry.node for entry in sim.world.log if entry.code in list(FenceCause)] == ["node2"]
-
-
-def test_standby_that_has_never_heard_the_owner_is_not_fenced() -> None:
-    sim = start_with_deaf_standby()
-    sim.node(2).power_off()
-    sim.node(2).boot()
-    assert run_turns(sim, 1) == []
+    sim.world.network.pairs_cut.add(DEVICE)
+    assert run_turns(sim, 1) == [(0, "node2", FenceCause.SILENT)]
 
 
 def test_standby_behind_a_congested_link_is_not_fenced() -> None:
@@ -202,46 +235,16 @@ def test_standby_behind_a_congested_link_is_not_fenced() -> None:
     assert not any(sim.checker.counts[cause] for cause in FenceCause)
 
 
-@pytest.mark.parametrize("doubt", ["stopped group", "lost pings", "outage", "local stall", "contact"])
-def test_owner_spares_the_standby(doubt: str) -> None:
-    sim = start_with_deaf_standby()
-    sim.world.run(1.5)
-    state = get_state(sim, 1)
-    now_ns = sim.node(1).now
-    assert fence_causes.find_causes(state, state.peer, now_ns)
-    match doubt:
-        case "stopped group":
-            state.groups[DATABASE].lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
-        case "lost pings":
-            for check in state.connectivity.values():
-                check.reset_steady_period(now_ns)
-        case "outage":
-            state.peer.heard_since_ns = now_ns - SECOND
-        case "local stall":
-            state.membership.observing_since_ns = now_ns - SECOND
-        case "contact":
-            state.peer.two_way_ns = now_ns
-    assert not fence_causes.find_causes(state, state.peer, now_ns)
-
-
 def test_no_turn_belongs_to_both_nodes() -> None:
     sim = start()
     assert list_own_turns(get_state(sim, 1)) == [1, 4, 6]
-    assert list_own_turns(get_standby(sim, host_answers=False)) == [0, 2, 3, 5]
-    assert list_own_turns(get_standby(sim, host_answers=True)) == [2, 3, 5]
-
-
-def test_one_unanswered_probe_does_not_let_the_standby_go_first() -> None:
-    state = get_standby(start(), host_answers=False)
-    state.groups[DATABASE].address_probe.vetoed = True
-    assert list_own_turns(state) == [2, 3, 5]
+    assert list_own_turns(get_state(sim, 2)) == [0, 2, 3, 5]
 
 
 @pytest.mark.parametrize("held_count", [0, 1])
-def test_node_that_wins_a_tie_goes_first_although_its_peer_answers(held_count: int) -> None:
+def test_node_that_wins_a_tie_goes_first(held_count: int) -> None:
     state = get_state(start(build_fenced(groups=1 + held_count)), 1)
     state.peer.fence_attempt.held_count = held_count
-    state.groups[DATABASE].address_probe.peer_host_answered = True
     assert list_own_turns(state) == [0, 2, 4, 6]
 
 
@@ -253,26 +256,25 @@ def test_turn_lasts_a_fifth_of_the_delay_and_longer_than_a_heartbeat_interval(de
 
 
 def test_node_whose_count_the_peer_does_not_know_takes_only_later_turns() -> None:
-    state = get_standby(start(), host_answers=False)
+    state = get_state(start(), 2)
     state.peer.fence_attempt.held_since_ns = state.peer.report_as_of_ns + 1
     assert list_own_turns(state) == [3, 5]
 
 
-def test_manual_takeover_from_a_silent_host_waits_only_for_the_first_turn_of_the_owner() -> None:
+def test_delayed_takeover_waits_only_for_the_first_turn_of_the_owner() -> None:
     sim = start()
     for number in (1, 2):
         group = get_state(sim, number).groups[DATABASE]
-        group.definition = replace(group.definition, takeover_delay_ns=MANUAL_TAKEOVER)
+        group.definition = replace(group.definition, takeover_delay_ns=60 * SECOND)
     assert list_own_turns(get_state(sim, 1), SECOND) == []
-    assert list_own_turns(get_standby(sim, host_answers=True), SECOND) == []
-    state = get_standby(sim, host_answers=False)
+    state = get_state(sim, 2)
     assert list_own_turns(state, SECOND) == [2, 3, 4, 5, 6]
     state.peer.fence_attempt.held_since_ns = state.peer.report_as_of_ns + 1
     assert list_own_turns(state, SECOND) == []
 
 
 def test_turns_count_from_the_first_heartbeat_if_contact_was_never_two_way() -> None:
-    state = get_standby(start(), host_answers=False)
+    state = get_state(start(), 2)
     peer = state.peer
     peer.two_way_ns = peer.report_as_of_ns = 0
     assert list_own_turns(state, peer.heard_since_ns) == [3, 5]
@@ -280,7 +282,7 @@ def test_turns_count_from_the_first_heartbeat_if_contact_was_never_two_way() -> 
 
 @pytest.mark.parametrize("has_left", [True, False])
 def test_no_race_with_a_peer_that_has_left_or_was_never_heard(has_left: bool) -> None:
-    state = get_standby(start(), host_answers=False)
+    state = get_state(start(), 2)
     peer = state.peer
     assert fence_turns.is_race(peer, FenceCause.REPLICA)
     if has_left:
@@ -311,3 +313,24 @@ def test_stop_that_an_outage_has_delayed_gets_the_grace_period() -> None:
     assert not sim.checker.counts[FenceCause.STOP_FAILED]
     world.run(1)
     assert sim.checker.counts[FenceCause.STOP_FAILED] == 1
+
+
+def test_report_from_before_a_cleanup_fences_nobody() -> None:
+    """The peer's daemon is busy, so its heartbeats still say "blocked" when the cleanup lets this node start."""
+    sim = start()
+    world = sim.world
+    world.fence_devices_fail = False
+    assert sim.node(2).run_command("standby", "node2") == ""  # so that the failed stop is not fenced at once
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    assert sim.node(1).run_command("group-stop", group=DATABASE) == ""
+    world.run(6)
+    assert get_state(sim, 1).groups[DATABASE].phase is GroupPhase.BLOCKED
+    del sim.node(1).agents[DB]
+    sim.node(1).kernel.services.clear()
+    sim.node(1).hang_daemon()
+    world.schedule(SECOND, sim.node(1).resume_daemon)
+    for verb, node, group in (("cleanup", "", DATABASE), ("online", "node2", ""), ("group-start", "", DATABASE)):
+        assert sim.node(2).run_command(verb, node, group=group) == ""
+    world.run(8)
+    assert not sim.checker.counts[FenceCause.STOP_FAILED]
+    assert len(sim.owners(DATABASE)) == 1

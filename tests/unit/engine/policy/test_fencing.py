@@ -295,6 +295,7 @@ def test_fenced_node_that_boots_into_a_partition_starts_nothing() -> None:
     pair = with_nodes(with_fence_devices(build_cluster(3, 1, exclusive_groups=1)), ("node1", "node2"))
     sim = MajoritySim(pair)
     sim.partition(1)
+    sim.world.network.lan_cut = True
     sim.run(40)  # node1 is fenced and boots, and initdead expires
     assert (sim.owners(DATABASE), fence_count(sim), sim.node(1).powered) == (["node2"], 1, True)
 
