@@ -117,6 +117,7 @@ class EffectExecutor:
         self.shut_down = shut_down
         self.announce = arp.announce
         self.fence = fencer.fence
+        self.permit_fence = fencer.permit
         self.cancel_fence = fencer.cancel
         self._hooks = hooks
         self.cancel_hook = hooks.cancel

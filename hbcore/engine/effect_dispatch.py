@@ -19,6 +19,7 @@ from hbcore.model.effects import (
     GroupRecord,
     LogEvent,
     OutdateReplica,
+    PermitFence,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -56,6 +57,8 @@ class EffectHandler(Protocol):
     def fence(self, fence: FenceNode) -> None:
         """Fence a node. A FenceFinished event always follows, even if the node has no fencing device."""
 
+    def permit_fence(self, permit: PermitFence) -> None: ...
+
     def cancel_fence(self, node: str) -> None: ...
 
     def outdate_replica(self, outdate: OutdateReplica) -> None: ...
@@ -90,6 +93,8 @@ def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
                 handler.write_record(record)
             case FenceNode():
                 handler.fence(effect)
+            case PermitFence():
+                handler.permit_fence(effect)
             case CancelFence(node):
                 handler.cancel_fence(node)
             case OutdateReplica():

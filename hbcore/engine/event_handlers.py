@@ -26,6 +26,7 @@ from hbcore.model.events import (
     DuplicateNodeName,
     ElectionWon,
     ExclusionRequested,
+    FenceDeviceReady,
     FenceFinished,
     GroupsAbandoned,
     GuardStatus,
@@ -122,6 +123,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.overrides.expire(state.unix_s(now_ns), by_node=state.node_name)
         case WatchdogStatus(error):
             _on_watchdog_status(state, error)
+        case FenceDeviceReady(node):
+            state.peers[node].fence_attempt.ready_ns = now_ns
         case FenceFinished():
             fencing.on_fence_result(state, event, now_ns)
         case NodeListMismatch(at_ns):

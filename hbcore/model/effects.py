@@ -234,7 +234,7 @@ class SendProbe(Struct, frozen=True, tag="send-probe"):
 
 
 class FenceNode(Struct, frozen=True, tag="fence-node"):
-    """Fence a node. Answered by `FenceFinished`."""
+    """Fence a node. Answered by `FenceFinished`, after a `FenceDeviceReady` for each command that is to be sent."""
 
     node: str
     incarnation: int  # the incarnation of the node that fencing ends
@@ -242,6 +242,13 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     keep_off: bool = False  # the node must not come back by itself, or it could join a majority that excludes this node
     min_off_ns: int = 0  # how long the node stays off before it is powered on again
     lacks_sbd: bool = False  # fence_sbd would report success without resetting the node
+
+
+class PermitFence(Struct, frozen=True, tag="permit-fence"):
+    """Send the power-off command to the device that `FenceDeviceReady` has reported, once and without delay."""
+
+    node: str
+    lacks_sbd: bool = False  # as in `FenceNode`; it may have changed since
 
 
 class CancelFence(Struct, frozen=True, tag="cancel-fence"):
@@ -292,6 +299,7 @@ Effect = (
     | CancelHook
     | SendProbe
     | FenceNode
+    | PermitFence
     | CancelFence
     | OutdateReplica
     | AnnounceAddress

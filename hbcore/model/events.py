@@ -340,6 +340,15 @@ class WatchdogStatus(Struct, frozen=True, tag="watchdog-status"):
     error: str  # why it is not running; "" if it is
 
 
+class FenceDeviceReady(Struct, frozen=True, tag="fence-device-ready"):
+    """A fence device of the node has answered a status query. The attempt waits for `PermitFence` or `CancelFence`.
+
+    The answer is omitted on purpose: "off" proves nothing yet, since agents also report that for a suspended machine.
+    """
+
+    node: str
+
+
 class FenceFinished(Struct, frozen=True, tag="fence-finished"):
     """A fencing attempt requested by `FenceNode` has ended."""
 
@@ -423,6 +432,7 @@ ObservedEvent = (
     | VersionDamaged
     | ProposalChanged
     | AlarmsChanged
+    | FenceDeviceReady
     | FenceFinished
     | WatchdogStatus
     | ShutdownRequested

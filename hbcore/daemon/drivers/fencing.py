@@ -2,6 +2,9 @@
 
 Options and secrets are passed on the agent's standard input, and never appear in a command line or a log. A node counts
 as fenced only if its device afterward reports that it is off, or a reset-only device reports a successful reboot.
+
+Each command to power a node off follows a status query that its device has answered, and the engine's permission (see
+`hbcore.engine.policy.fencing`).
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ import re
 import shutil
 import time
 from collections.abc import Callable, Coroutine, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -23,8 +27,8 @@ from hbcore.host.process.run import run_process
 from hbcore.host.storage.secret_files import read_secret
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.model.config import SECOND, FenceDevice, SourceLocation
-from hbcore.model.effects import FenceNode
-from hbcore.model.events import Event, FenceFinished
+from hbcore.model.effects import FenceNode, PermitFence
+from hbcore.model.events import Event, FenceDeviceReady, FenceFinished
 from hbcore.redact import KNOWN_SECRETS, redact_secrets
 
 # delay before the first check of the devices, and the interval between checks
@@ -47,7 +51,15 @@ MAX_SBD_DUMP_BYTES = 65536
 METADATA_TIMEOUT_S = 20.0
 MAX_METADATA_BYTES = 1 << 20
 _NEEDS_UNFENCING = re.compile(r"""<action\b[^>]*\bautomatic=["'](1|true)["']""")  # how a fabric agent declares itself
-SBD_POWER_TIMEOUT = "30"  # seconds; the default of fence_sbd(8)
+AGENT_ENVIRONMENT = {
+    "LC_ALL": "C.UTF-8",
+    "PYTHONWARNINGS": "ignore",  # they would bury the error
+    # The agents' library gives up on a request after 3 s, on a login after 5 s and on a power change after 20 s, unless
+    # it finds this variable (`check_input` in its fencing.py). The option `disable_timeout` has the same effect, but an
+    # agent that does not know it could refuse it.
+    "PCMK_service": "pacemaker-fenced",
+}
+CANCELED = "cancelled"  # the error of an attempt that was called off
 
 
 class FenceResult(Struct, frozen=True):
@@ -68,6 +80,29 @@ class FenceEventSink(Protocol):
     """A callback that passes events to the engine."""
 
     def __call__(self, *events: Event) -> None: ...
+
+
+@dataclass
+class _Attempt:
+    """A request to fence a node, and what the engine has said about it since."""
+
+    request: FenceNode
+    permitted: asyncio.Event = field(default_factory=asyncio.Event)
+    canceled: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def run_until_canceled(self, work: Coroutine[Any, Any, str]) -> str:
+        """Return the result of `work`, or abandon it and return CANCELED. It must not change the node's power."""
+        if self.canceled.is_set():
+            work.close()
+            return CANCELED
+        task, cancellation = asyncio.create_task(work), asyncio.create_task(self.canceled.wait())
+        try:
+            await asyncio.wait((task, cancellation), return_when=asyncio.FIRST_COMPLETED)
+            return CANCELED if self.canceled.is_set() else task.result()
+        finally:
+            task.cancel()
+            cancellation.cancel()
+            await asyncio.wait((task, cancellation))
 
 
 class Fencer:
@@ -91,7 +126,7 @@ class Fencer:
         self.results = dict.fromkeys(devices, FenceResult())
         self._step = step
         self._spawn = spawn
-        self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
+        self._attempts: dict[str, _Attempt] = {}  # the latest one for each node
         self._fabric_errors: dict[str, str] = {}  # the result of `find_fabric_error`, by agent
         self._verified_until = 0.0  # monotonic seconds
         self._check_due = asyncio.Event()
@@ -125,7 +160,7 @@ class Fencer:
 
     def _report_success(self, request: FenceNode, devices: list[FenceDevice]) -> None:
         is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
-        self._step(FenceFinished(request.node, request.incarnation, "" if is_current else "cancelled"))
+        self._step(FenceFinished(request.node, request.incarnation, "" if is_current else CANCELED))
 
     def _list_peer_devices(self) -> list[FenceDevice]:
         return [device for device in self.results if device.node != self._local_node]
@@ -138,12 +173,18 @@ class Fencer:
 
     def fence(self, request: FenceNode) -> None:
         """Start to fence a node, or only to query its power state. A `FenceFinished` event always follows."""
-        canceled = self._cancellations[request.node] = asyncio.Event()
-        self._spawn(self._confirm_off(request) if request.status_only else self._fence(request, canceled))
+        attempt = self._attempts[request.node] = _Attempt(request)
+        self._spawn(self._confirm_off(request) if request.status_only else self._fence(attempt))
+
+    def permit(self, permit: PermitFence) -> None:
+        """Let the attempt send the command for which it has reported `FenceDeviceReady`."""
+        attempt = self._attempts[permit.node]
+        attempt.request = replace(attempt.request, lacks_sbd=permit.lacks_sbd)
+        attempt.permitted.set()
 
     def cancel(self, node: str) -> None:
-        """Stop trying to power off the node. A fence agent that is already running is allowed to finish."""
-        self._cancellations[node].set()
+        """Stop trying to power off the node. An agent that is already doing so is allowed to finish."""
+        self._attempts[node].canceled.set()
 
     async def watch(self, is_running: Callable[[str], bool]) -> None:
         """Check the devices periodically, so that a broken one is noticed before it is needed.
@@ -188,25 +229,20 @@ class Fencer:
                 return
         self._record(device, coded("fence-wrong-machine", node=device.node), is_wrong_machine=True)
 
-    async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
+    async def _fence(self, attempt: _Attempt) -> None:
         """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.
 
         Devices that form a batch, such as redundant power supplies, count as one and must all succeed.
         """
+        request = attempt.request
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             if request.keep_off and not _can_keep_off(devices):
                 errors.append(f"{devices[0].agent}: cannot keep the node powered off")
                 continue
-            if error := _check_sbd(request, devices):
+            fenced, error = await self._power_off(attempt, devices)
+            if error:
                 errors.append(error)
-                continue
-            fenced = []
-            for device in devices:
-                if error := await self._power_off(device, canceled):
-                    errors.append(coded("problem-at", location=device.agent, text=error))
-                    break
-                fenced.append(device)
             if fenced == devices:
                 if any(device.is_storage_fence for device in fenced):
                     await asyncio.sleep(SELF_FENCE_WAIT_S)
@@ -234,9 +270,7 @@ class Fencer:
                 self._report_success(request, devices)
                 return
             errors += [
-                coded("problem-at", location=device.agent, text=error)
-                for device, error in zip(devices, off_errors, strict=True)
-                if error
+                _attribute_error(device, error) for device, error in zip(devices, off_errors, strict=True) if error
             ]
         self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no fence device"))
 
@@ -247,19 +281,74 @@ class Fencer:
             if not code:
                 break
 
-    async def _power_off(self, device: FenceDevice, canceled: asyncio.Event) -> str:
-        if error := await self._recall_fabric_error(device):
-            return error
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(canceled.wait(), device.delay_ns / SECOND)
+    async def _power_off(self, attempt: _Attempt, batch: list[FenceDevice]) -> tuple[list[FenceDevice], str]:
+        """Switch off a batch of devices. Return those that are confirmed off, and the error if that is not all.
+
+        What a failed try has taken counts against the timeout of the next status query. A dead device thus delays the
+        next batch by its timeout once, and one that has merely dropped a request gets another chance.
+        """
+        fenced: list[FenceDevice] = []
+        if error := await attempt.run_until_canceled(self._prepare(attempt, batch)):
+            return fenced, error
+        spent_ns = dict.fromkeys(batch, 0)
         for _ in range(MAX_ATTEMPTS):
-            if canceled.is_set() or device not in self.results:
-                return "cancelled"
-            error = await fence_device(device)
-            self._record(device, error)
-            if not error:
+            remaining = batch[len(fenced) :]
+            if any(spent_ns[device] >= device.timeout_ns for device in remaining):
                 break
-        return error
+            if error := await attempt.run_until_canceled(self._query_devices(remaining, spent_ns)):
+                continue
+            if error := await attempt.run_until_canceled(self._await_permission(attempt, batch)):
+                break
+            # One permission covers the batch: the node loses power only with its last outlet, so a wait between two
+            # outlets would gain nothing. They are switched in sequence, as many PDUs allow only one session.
+            for device in remaining:
+                if attempt.canceled.is_set() or device not in self.results:
+                    return fenced, CANCELED
+                began_ns = time.monotonic_ns()
+                error = await fence_device(device)
+                spent_ns[device] += time.monotonic_ns() - began_ns
+                self._record(device, error)
+                if error:
+                    error = _attribute_error(device, error)
+                    break
+                fenced.append(device)
+            else:
+                break
+        return fenced, error
+
+    async def _prepare(self, attempt: _Attempt, batch: list[FenceDevice]) -> str:
+        """Return why the batch must not be used, or else wait out its `delay` option and return ""."""
+        if error := _check_sbd(attempt.request, batch):
+            return error
+        for device in batch:
+            if error := await self._recall_fabric_error(device):
+                return _attribute_error(device, error)
+        await asyncio.sleep(max(device.delay_ns for device in batch) / SECOND)
+        return ""
+
+    async def _query_devices(self, devices: list[FenceDevice], spent_ns: dict[FenceDevice, int]) -> str:
+        """Return "" if each device answers a status query, whether with "on" or "off". Add the times to `spent_ns`."""
+        for device in devices:
+            if device not in self.results:
+                return CANCELED
+            began_ns = time.monotonic_ns()
+            code, output = await run_fence_agent(device, "status", spent_ns=spent_ns[device])
+            spent_ns[device] += time.monotonic_ns() - began_ns
+            if code not in (0, EXIT_OFF):
+                self._record(device, output)
+                return _attribute_error(device, output)
+        return ""
+
+    async def _await_permission(self, attempt: _Attempt, batch: list[FenceDevice]) -> str:
+        """Wait until the engine permits a command. Return "" unless the batch has become useless meanwhile."""
+        attempt.permitted.clear()
+        self._step(FenceDeviceReady(attempt.request.node))
+        await attempt.permitted.wait()
+        return _check_sbd(attempt.request, batch)
+
+
+def _attribute_error(device: FenceDevice, error: str) -> str:
+    return coded("problem-at", location=device.agent, text=error)
 
 
 def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
@@ -370,21 +459,13 @@ async def fetch_metadata(path: str, timeout_s: float = METADATA_TIMEOUT_S) -> st
 
 
 async def check_sbd_timeouts(device: FenceDevice) -> str:
-    """Return an error if the device uses fence_sbd and would time out before sbd has finished, or else "".
-
-    The agent only logs a warning about that.
-    """
+    """Return an error if the device uses fence_sbd and would time out before sbd has finished, or else ""."""
     if device.agent != "fence_sbd":
         return ""
     msgwait_s = await _read_msgwait(device)
     if msgwait_s is None:
         return coded("fence-sbd-unreadable")
-    options = dict(device.options)
-    limit_s = device.timeout_ns / SECOND
-    power_timeout = options.get("power_timeout", SBD_POWER_TIMEOUT)
-    if power_timeout.isdecimal() and options.get("disable_timeout", "").lower() not in ("1", "yes", "on", "true"):
-        limit_s = min(limit_s, int(power_timeout))
-    return coded("fence-sbd-timeout", seconds=str(msgwait_s)) if limit_s <= msgwait_s else ""
+    return coded("fence-sbd-timeout", seconds=str(msgwait_s)) if device.timeout_ns <= msgwait_s * SECOND else ""
 
 
 async def _read_msgwait(device: FenceDevice) -> int | None:
@@ -402,8 +483,10 @@ async def _read_msgwait(device: FenceDevice) -> int | None:
     return max(map(int, re.findall(rb"\(msgwait\) *: (\d+)", result.stdout)), default=None)
 
 
-async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
+async def run_fence_agent(device: FenceDevice, action: str, *, spent_ns: int = 0) -> tuple[int, str]:
     """Run the device's fence agent with an action such as "off", "on", "status" or "monitor".
+
+    The agent has the device's timeout, less the `spent_ns` of an earlier try.
 
     Returns:
         The exit code and the end of the agent's stderr, with secrets redacted. If the agent could not run or timed out,
@@ -421,11 +504,12 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
     try:
         result = await run_process(
             [path],
-            device.timeout_ns / SECOND,
+            (device.timeout_ns - spent_ns) / SECOND,
             stdin="".join(f"{name}={value}\n" for name, value in params).encode(),
-            env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8", "PYTHONWARNINGS": "ignore"},  # they would bury the error
+            env={"PATH": SEARCH_PATH, **AGENT_ENVIRONMENT},
             max_stderr=MAX_STDERR_BYTES,
-            kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
+            # A daemon that stops must not interrupt a power operation.
+            kill="group" if action == "status" else "group-on-timeout",
         )
     except OSError as error:  # its interpreter is missing, or no process can be created now
         return 1, f"{path}: {error.strerror}"

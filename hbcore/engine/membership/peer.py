@@ -117,6 +117,7 @@ class FenceAttempt(Struct):
     requested: bool = False  # the operator requested fencing, and the attempt has not started yet
     due_since_ns: int = 0  # since when there has been a cause, while this node waits for its turn
     started_ns: int = 0  # 0 if no attempt is in progress
+    ready_ns: int = 0  # when a device answered, while the attempt waits for permission to send its command
     cancellable: bool = False  # the attempt is automatic, so it ends with its cause
     cancelled: bool = False
     announced: bool = False  # this daemon has set the `FencingOverride` for the peer

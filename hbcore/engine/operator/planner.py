@@ -1271,7 +1271,8 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
         raise CommandRefusedError("fence-no-device", node=command.node)
     if state.is_witness:
         raise CommandRefusedError("witness-cannot-fence", node=state.node_name)
-    if state.peers[command.node].fence_attempt.started_ns:
+    attempt = state.peers[command.node].fence_attempt
+    if attempt.started_ns and not (attempt.ready_ns and attempt.cancellable):  # an operator need not wait for a turn
         raise CommandRefusedError("fence-in-progress", node=command.node)
     effect = _describe_fence_effect(state, command.node)
     fence_step = PlanStep("mode", command.node, command.node, "", -1, effect, (("node", command.node),))

@@ -1,8 +1,12 @@
-"""Begin and cancel the attempts to fence another node, and record their results (safety.md 11).
+"""Begin, permit and cancel the attempts to fence another node, and record their results (safety.md 11).
 
 `fence_causes` says why a node must be fenced, and `fence_turns` which node may do so now. An attempt is canceled when
 its cause ends. A successful fence applies only to the incarnation (run of hbcored) that was known when fencing was
 requested.
+
+An agent that cannot reach its device keeps trying, so a command that was due when it was given could take effect in the
+peer's turn, or after contact has returned. An attempt therefore only asks a device for its status. Each command to
+power the node off needs a `PermitFence`, for which the cause and the turn are checked again once the device answers.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node,
@@ -15,6 +19,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
@@ -23,17 +28,20 @@ from hbcore.engine.policy.fence_causes import FenceCause, find_causes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, SourceLocation
-from hbcore.model.effects import CancelFence, FenceNode, LogEvent
+from hbcore.model.effects import CancelFence, FenceNode, LogEvent, PermitFence
 from hbcore.model.events import FenceFinished
 from hbcore.model.override import FencingOverride, IgnoreArpOverride, NoSbdOverride, OffOverride, OffProof, Tombstone
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
-AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
+PROMPT_ANSWER_NS = 2 * SECOND  # a device that takes longer may have been unreachable
+AGENT_CALLS_PER_DEVICE = 4  # status, off, status, and on if its batch fails; a retry shares the timeout of the first
+MAX_TURN_GAP = 4  # the most fence delays that a node waits for a turn
+COMMANDS_PER_DEVICE = 2  # the first and one retry, each of which may wait for a turn
 
 
-def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | CancelFence]:
-    """Yield a request for each node that must be fenced or queried now, and cancel those whose cause has ended."""
+def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | PermitFence | CancelFence]:
+    """Yield a request for each node that must be fenced or queried now, and permit or cancel those in progress."""
     _revoke_confirmations(state, now_ns)
     fenceable = state.config.fenceable_nodes
     # An attempt must also be concluded if its device has been removed meanwhile.
@@ -52,9 +60,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
             attempt.retry_ns = 0
             attempt.error = ""
         if attempt.started_ns:
-            if attempt.cancellable and not find_causes(state, peer, now_ns):
-                attempt.cancellable, attempt.cancelled = False, True
-                yield CancelFence(name)
+            yield from _continue_attempt(state, peer, now_ns)
         elif attempt.requested:
             yield _begin_attempt(state, peer, None, now_ns)
         elif name in fenceable and (cause := _find_due_cause(state, peer, now_ns)):
@@ -113,24 +119,69 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
             state.log.append(LogEvent(cause.value, (("node", peer.name),), "warning", "fence", peer.name))
         attempt.announced = True
         # The expiry matters only if this node is lost before it has the result.
-        devices = [device for device in state.config.fencing if device.node == peer.name]
-        limit_ns = sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in devices)
+        limit_ns = compute_attempt_limit_ns(state.config, peer.name, peer.fence_delay_ns)
         expires_s = state.unix_s(now_ns) + limit_ns // SECOND
         state.put_override(FencingOverride(peer.name, state.node_name, expires_s=expires_s), now_ns)
     incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
     # A node that is back before it counts as lost would block the group again, and be fenced forever.
     min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
-    lacks_sbd = state.overrides.get(NoSbdOverride, peer.name) is not None
+    lacks_sbd = _lacks_sbd(state, peer)
     return FenceNode(
         peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns, lacks_sbd=lacks_sbd
     )
+
+
+def compute_attempt_limit_ns(config: ClusterConfig, node: str, fence_delay_ns: int) -> int:
+    """Return how long an attempt to fence `node` can take, if it needs all devices and misses a turn each time."""
+    turns_ns = 0 if config.uses_majority else COMMANDS_PER_DEVICE * MAX_TURN_GAP * fence_delay_ns
+    devices = (device for device in config.fencing if device.node == node)
+    return sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns + turns_ns for device in devices)
+
+
+def _lacks_sbd(state: EngineState, peer: PeerView) -> bool:
+    return state.overrides.get(NoSbdOverride, peer.name) is not None
+
+
+def _continue_attempt(state: EngineState, peer: PeerView, now_ns: int) -> Iterator[PermitFence | CancelFence]:
+    """Cancel the attempt if its cause has ended, or else permit the command that waits, once that is due."""
+    attempt = peer.fence_attempt
+    if attempt.requested and attempt.cancellable:  # the operator's request takes over the automatic attempt
+        attempt.requested = attempt.cancellable = False
+    if attempt.cancellable:
+        causes = find_causes(state, peer, now_ns)
+        if not causes:
+            attempt.cancellable, attempt.cancelled = False, True
+            yield CancelFence(peer.name)
+        elif attempt.ready_ns and not _is_command_due(state, peer, causes, now_ns):
+            return
+    if attempt.ready_ns and not attempt.cancelled:
+        attempt.ready_ns = 0
+        yield PermitFence(peer.name, _lacks_sbd(state, peer))
+
+
+def _is_command_due(state: EngineState, peer: PeerView, causes: list[tuple[Group, FenceCause]], now_ns: int) -> bool:
+    """True if an automatic attempt, whose device has answered, may power the peer off now."""
+    attempt = peer.fence_attempt
+    # A late answer may mean that the network has just returned. The peer's next heartbeat then ends the cause.
+    is_late = attempt.ready_ns - attempt.started_ns > PROMPT_ANSWER_NS
+    if is_late and now_ns - attempt.ready_ns < 2 * state.lease.keepalive_ns:
+        return False
+    return state.uses_majority or _may_go_first(state, peer, causes, now_ns)
+
+
+def _may_go_first(state: EngineState, peer: PeerView, causes: list[tuple[Group, FenceCause]], now_ns: int) -> bool:
+    """True if it is the turn of this node of a pair, or the peer is not racing to fence it."""
+    _, cause = causes[0]
+    waiting = [group for group, _ in causes]
+    return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, waiting, now_ns)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
     """Record the result of a fencing attempt. A failed attempt may be repeated after `FENCE_RETRY_NS`."""
     peer = state.peers[event.node]
     attempt = peer.fence_attempt
-    attempt.started_ns, attempt.error = 0, "" if attempt.cancelled else event.error
+    attempt.started_ns = attempt.ready_ns = 0
+    attempt.error = "" if attempt.cancelled else event.error
     if event.error and attempt.cancelled:
         state.log.append(LogEvent("fence-canceled", (("node", event.node),), "info", "fence", event.node))
     elif event.error:
@@ -200,11 +251,11 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
         return None
     attempt.due_since_ns = attempt.due_since_ns or now_ns
     _, cause = causes[0]
-    waiting = [group for group, _ in causes]
     if state.uses_majority:
+        waiting = [group for group, _ in causes]
         is_due = now_ns >= attempt.due_since_ns + fence_turns.compute_head_start_ns(state, peer, waiting, now_ns)
     else:
-        is_due = not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, waiting, now_ns)
+        is_due = _may_go_first(state, peer, causes, now_ns)
     return cause if is_due and now_ns >= attempt.retry_ns else None
 
 

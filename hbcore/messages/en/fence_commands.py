@@ -96,7 +96,7 @@ MESSAGES: dict[str, str] = {
     "fence-wrong-machine": "the device reports that {node} is off, but it is running. Check that the parameters "
     "select the right machine or outlet",
     "fence-sbd-timeout": "sbd needs {seconds} s (the disk's msgwait), so fencing would time out. Set the device's "
-    "timeout and power_timeout to more than that",
+    "timeout to more than that",
     "fence-sbd-unreadable": "`sbd dump` could not read the disk's msgwait",
     "fence-reservation-remains": "the disks stay reserved, so a node that loses its key can no longer write to them. "
     "After this change, clear each disk with `sg_persist --out --clear --param-rk=KEY DISK`",

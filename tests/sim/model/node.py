@@ -55,6 +55,7 @@ from hbcore.model.effects import (
     GroupRecord,
     LogEvent,
     OutdateReplica,
+    PermitFence,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -430,6 +431,9 @@ class ModelNode:
 
     def cancel_hook(self, op: int) -> None:
         raise AssertionError("the model has no hooks")
+
+    def permit_fence(self, permit: PermitFence) -> None:
+        raise AssertionError("the model has no fence devices")
 
     def cancel_fence(self, node: str) -> None:
         raise AssertionError("the model has no fence devices")

@@ -11,7 +11,6 @@ from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import eligibility, home
-from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.engine.policy.influence import find_primary, is_avoided
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, GroupDef
@@ -19,6 +18,7 @@ from tests.sim.scenarios.actions import RESOURCE_FAULT_COUNTER, is_calm
 from tests.support.sim import faults
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
+from tests.support.sim.configs import longest_fence_attempt_ns
 from tests.support.sim.health_observer import is_outage_unreported
 from tests.support.sim.invariants.liveness import is_serving
 
@@ -220,7 +220,7 @@ def require_stable(world: SimWorld, condition: Callable[[], bool], limit_s: int 
 
     The time limit is suspended while a target waits out a fence whose result is unknown (safety.md 12, rule 6).
     """
-    fence_ns = max((AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in world.config.fencing), default=0)
+    fence_ns = longest_fence_attempt_ns(world.config)
     stable_s = 0
     waited_s = 0
     for _ in range(limit_s + fence_ns // SECOND):

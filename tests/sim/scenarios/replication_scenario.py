@@ -23,7 +23,6 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, StaleData, Timing
 from hbcore.model.effects import Effect, FenceNode, LogEvent, OutdateReplica, PersistState, RunOperation
 from hbcore.model.replication import DiskState
@@ -33,7 +32,14 @@ from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.drbd import SimVolume
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.configs import (
+    DEVICE,
+    build_cluster,
+    longest_fence_attempt_ns,
+    with_fence_devices,
+    with_ping_node,
+    with_watchdog,
+)
 from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.majority import MajorityChecker
 from tests.support.sim.majority_scenario import MajorityRunResult
@@ -312,7 +318,7 @@ def _settle(world: SimWorld, checker: ActivityChecker, must_write: Callable[[Sim
     the announcement of that fence lasts (safety.md 12, rule 6).
     """
     checker.active_ns, waited_s = world.now, 0
-    expiry_ns = max((AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in world.config.fencing), default=0)
+    expiry_ns = longest_fence_attempt_ns(world.config)
     for _ in range(0 if checker.violations else SETTLE_TIMEOUT_S + expiry_ns // SECOND):
         if waited_s >= SETTLE_TIMEOUT_S:
             break

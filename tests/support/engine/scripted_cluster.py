@@ -33,6 +33,7 @@ from hbcore.model.effects import (
     FenceNode,
     GroupRecord,
     LogEvent,
+    PermitFence,
     PersistState,
     PublishReport,
     RunOperation,
@@ -45,6 +46,7 @@ from hbcore.model.events import (
     CommandReceived,
     ElectionWon,
     Event,
+    FenceDeviceReady,
     FenceFinished,
     GroupEnvironment,
     HeartbeatReceived,
@@ -190,6 +192,11 @@ class ScriptedCluster:
         """The target of each fence request."""
         return [effect.node for effect in self.effects if isinstance(effect, FenceNode)]
 
+    @property
+    def fence_commands(self) -> list[str]:
+        """The target of each power-off command that the engine has permitted."""
+        return [effect.node for effect in self.effects if isinstance(effect, PermitFence)]
+
     def blocker(self, node: str = "") -> str:
         """Return why the group cannot run on `node`, by default this one."""
         return eligibility.find_blocker(self.engine.state, node or self.name, self.group, self.now)
@@ -302,6 +309,10 @@ class ScriptedCluster:
         results = [OperationFinished(run.op, self._run_operation(run), "", MS) for run in self._hung]
         self._hung = []
         self.step(*results)
+
+    def answer_fence_query(self) -> None:
+        """Let a device answer the status query of the latest fence request."""
+        self.step(FenceDeviceReady(self.fenced[-1]))
 
     def finish_fence(self, error: str = "") -> None:
         """Answer the latest fence request."""

@@ -6,6 +6,7 @@ import itertools
 
 from msgspec.structs import replace
 
+from hbcore.engine.policy.fencing import compute_attempt_limit_ns
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
     MS,
@@ -74,6 +75,11 @@ def with_hooks(config: ClusterConfig) -> ClusterConfig:
 def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
     """Return the configuration with a fence device for every node."""
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
+
+
+def longest_fence_attempt_ns(config: ClusterConfig) -> int:
+    """Return how long a node may have to wait for the result of a fence whose fencer is lost (safety.md 12, rule 6)."""
+    return max(compute_attempt_limit_ns(config, node, config.timing.fence_delay_ns) for node in config.nodes)
 
 
 def with_short_waits(config: ClusterConfig) -> ClusterConfig:

@@ -16,8 +16,9 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
-from tests.support.sim.cluster import daemon
-from tests.support.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
+from tests.support.sim.cluster import fence_driver
+from tests.support.sim.cluster.daemon import AgentBehavior
+from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS
 from tests.support.sim.cluster.world import NetworkNoise
 from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from tests.support.sim.health_observer import status_of
@@ -224,7 +225,7 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
     sim = MajoritySim(replace(config, timing=timing))
     sim.world.power_off_delay_ns = power_off_ms * MS
-    monkeypatch.setattr(daemon, "POWER_ON_DELAY_NS", power_on_ms * MS)
+    monkeypatch.setattr(fence_driver, "POWER_ON_DELAY_NS", power_on_ms * MS)
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)
     sim.partition(1)

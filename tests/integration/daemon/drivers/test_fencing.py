@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
-from collections.abc import Coroutine
 from pathlib import Path
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers import fencing
 from hbcore.model.config import SECOND, FenceDevice, SourceLocation
-from hbcore.model.effects import FenceNode
-from hbcore.model.events import Event, FenceFinished
+from hbcore.model.effects import FenceNode, PermitFence
+from hbcore.model.events import Event, FenceDeviceReady, FenceFinished
 from tests.support.wait import async_until
 
+REQUEST = FenceNode("node1", 7)
 AGENT_SCRIPT = """#!/bin/sh
 read -r action
 [ "$action" = action=metadata ] && exec cat "$0.xml"
 cat >"$0.given"; echo "$action" >>"$0.log"
 case $action in
-action=status) exit {status} ;;
+action=status) {query}; exit {status} ;;
 action=off) {off} ;;
 esac
 """
@@ -34,29 +34,52 @@ def bin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def write_agent(folder: Path, name: str = "fence_a", status: int = 2, off: str = "exit 0") -> Path:
+def write_agent(folder: Path, name: str = "fence_a", status: int = 2, off: str = "exit 0", query: str = ":") -> Path:
     path = folder / name
-    path.write_text(AGENT_SCRIPT.format(status=status, off=off))
+    path.write_text(AGENT_SCRIPT.format(status=status, off=off, query=query))
     path.chmod(0o755)
     return path
 
 
+class Attempt:
+    """A running attempt to fence node1. In place of the engine, it permits each command unless `waits` is set."""
+
+    def __init__(self, *devices: FenceDevice, request: FenceNode = REQUEST, waits: bool = False) -> None:
+        self.answers = 0
+        self._waits = waits
+        self._results: list[Event] = []
+        self._tasks: list[asyncio.Task[None]] = []
+        self.fencer = fencing.Fencer(devices, self._step, lambda job: self._tasks.append(asyncio.create_task(job)))
+        self.fencer.fence(request)
+
+    def _step(self, *events: Event) -> None:
+        if events != (FenceDeviceReady("node1"),):
+            self._results += events
+            return
+        self.answers += 1
+        if not self._waits:
+            self.fencer.permit(PermitFence("node1"))
+
+    async def finish(self) -> FenceFinished:
+        await asyncio.wait_for(self._tasks[0], 20)
+        (event,) = self._results
+        assert isinstance(event, FenceFinished)
+        return event
+
+
 async def run_fence(*devices: FenceDevice, status_only: bool = False) -> FenceFinished:
-    results: list[Event] = []
-    jobs: list[Coroutine[Any, Any, None]] = []
-    fencing.Fencer(devices, lambda *events: results.extend(events), jobs.append).fence(
-        FenceNode("node1", 7, status_only)
-    )
-    await jobs[0]
-    (event,) = results
-    assert isinstance(event, FenceFinished)
-    return event
+    return await Attempt(*devices, request=replace(REQUEST, status_only=status_only)).finish()
 
 
-async def test_fencing_powers_off_checks_status_and_powers_on(bin: Path) -> None:
+def read_actions(folder: Path, name: str = "fence_a") -> str:
+    """Return the actions with which the agent has been called, separated by spaces."""
+    return " ".join((folder / f"{name}.log").read_text().replace("action=", "").split())
+
+
+async def test_fencing_asks_powers_off_checks_status_and_powers_on(bin: Path) -> None:
     write_agent(bin)
     assert await run_fence(FenceDevice("node1", "fence_a", (("ip", "10.0.0.11"),))) == FenceFinished("node1", 7)
-    assert (bin / "fence_a.log").read_text().split() == ["action=off", "action=status", "action=on"]
+    assert read_actions(bin) == "status off status on"  # although the first answer was "off"
     assert (bin / "fence_a.given").read_text() == "nodename=node1\nip=10.0.0.11\n"
 
 
@@ -75,11 +98,82 @@ async def test_batched_devices_are_powered_off_together_or_powered_on_again(bin:
     write_agent(bin, "fence_b")
     pair = FenceDevice("node1", "fence_a", batch=5), FenceDevice("node1", "fence_b", batch=5)
     assert (await run_fence(*pair)).error == ""
-    off, on = ["action=off", "action=status"], ["action=on"]
-    assert [(bin / f"fence_{name}.log").read_text().split() for name in "ab"] == [off + on] * 2
+    assert read_actions(bin) == read_actions(bin, "fence_b") == "status off status on"
+    for name in ("fence_a.log", "fence_b.log"):
+        (bin / name).unlink()
     write_agent(bin, "fence_b", status=0)
     assert (await run_fence(*pair)).error == "fence_b: the device reports that the node is still on"
-    assert [(bin / f"fence_{name}.log").read_text().split() for name in "ab"] == [(off + on) * 2, off + on + off * 2]
+    assert read_actions(bin) == "status off status on"
+    assert read_actions(bin, "fence_b") == "status off status status off status"
+
+
+async def test_batch_is_asked_first_and_then_switched_with_one_permission(bin: Path) -> None:
+    pair = [FenceDevice("node1", write_agent(bin, name).name, batch=5) for name in ("fence_a", "fence_b")]
+    attempt = Attempt(*pair, waits=True)
+    await async_until(lambda: attempt.answers)
+    assert read_actions(bin) == read_actions(bin, "fence_b") == "status"
+    attempt.fencer.permit(PermitFence("node1"))
+    assert (await attempt.finish()).error == ""
+
+
+async def test_no_outlet_is_switched_unless_the_whole_batch_answers(bin: Path) -> None:
+    write_agent(bin)
+    write_agent(bin, "fence_b", status=1)
+    assert (await run_fence(FenceDevice("node1", "fence_a", batch=5), FenceDevice("node1", "fence_b", batch=5))).error
+    assert read_actions(bin) == read_actions(bin, "fence_b") == "status status"
+
+
+async def test_retry_and_fallback_each_need_a_permission(bin: Path) -> None:
+    write_agent(bin, off="exit 1")
+    write_agent(bin, "fence_b")
+    attempt = Attempt(FenceDevice("node1", "fence_a"), FenceDevice("node1", "fence_b"), waits=True)
+    for answers, actions in enumerate(("status", "status off status"), 1):
+        await async_until(lambda: attempt.answers == answers)  # noqa: B023
+        assert read_actions(bin) == actions
+        attempt.fencer.permit(PermitFence("node1"))
+    await async_until(lambda: attempt.answers == 3)
+    attempt.fencer.cancel("node1")
+    assert (await attempt.finish()).error
+    assert read_actions(bin, "fence_b") == "status"
+
+
+async def test_canceling_ends_a_status_query_that_hangs(bin: Path) -> None:
+    write_agent(bin, query='echo $$ >"$0.new"; mv "$0.new" "$0.pid"; sleep 60')
+    device = FenceDevice("node1", "fence_a")
+    attempt = Attempt(device)
+    await async_until((bin / "fence_a.pid").exists)
+    attempt.fencer.cancel("node1")
+    assert (await attempt.finish()).error
+    with pytest.raises(ProcessLookupError):
+        os.kill(int((bin / "fence_a.pid").read_text()), 0)
+    assert read_actions(bin) == "status" and not attempt.fencer.results[device].error
+
+
+@pytest.mark.parametrize(("hanging", "actions"), [("query", "status"), ("off", "status off")])
+async def test_dead_device_delays_its_fallback_by_one_timeout(bin: Path, hanging: str, actions: str) -> None:
+    write_agent(bin, query="sleep 60" if hanging == "query" else ":", off="sleep 60")
+    write_agent(bin, "fence_b")
+    dead = FenceDevice("node1", "fence_a", timeout_ns=SECOND)
+    assert (await run_fence(dead, FenceDevice("node1", "fence_b"))).error == ""
+    assert read_actions(bin) == actions
+
+
+async def test_second_query_has_only_the_rest_of_the_timeout(bin: Path) -> None:
+    write_agent(bin, query='[ -e "$0.asked" ] || { touch "$0.asked"; sleep 0.7; exit 1; }; sleep 0.7')
+    assert "no response" in (await run_fence(FenceDevice("node1", "fence_a", timeout_ns=SECOND))).error
+    assert "off" not in read_actions(bin)
+
+
+@pytest.mark.skipif(not Path("/usr/share/fence/fencing.py").exists(), reason="needs fence-agents")
+@pytest.mark.parametrize(("options", "code"), [({}, 0), ({"disable_timeout": "false"}, 1)])
+async def test_stock_agent_has_no_time_limit_of_its_own(bin: Path, options: dict[str, str], code: int) -> None:
+    ipmitool = bin / "ipmitool"
+    ipmitool.write_text("#!/bin/sh\nsleep 1.2; echo 'Chassis Power is on'\n")
+    ipmitool.chmod(0o755)
+    options = {"ip": "127.0.0.1", "ipmitool_path": str(ipmitool), "power_timeout": "1", **options}
+    (bin / "fence_ipmilan").symlink_to("/usr/sbin/fence_ipmilan")
+    device = FenceDevice("node1", "fence_ipmilan", tuple(options.items()))
+    assert (await fencing.run_fence_agent(device, "status"))[0] == code
 
 
 async def test_secret_is_read_from_a_private_file_and_redacted_in_errors(bin: Path) -> None:
@@ -115,20 +209,12 @@ async def test_fencing_fails_without_an_agent_or_device(bin: Path) -> None:
 
 async def test_canceling_during_the_delay_sends_no_command(bin: Path) -> None:
     write_agent(bin)
-    results: list[Event] = []
-    jobs: list[Coroutine[Any, Any, None]] = []
     device = FenceDevice("node1", "fence_a", (("delay", "3600"),))
-    fencer = fencing.Fencer(
-        (device, FenceDevice("node1", "fence_a")), lambda *events: results.extend(events), jobs.append
-    )
-    fencer.fence(FenceNode("node1", 7))
-    attempt = asyncio.create_task(jobs[0])
+    attempt = Attempt(device, FenceDevice("node1", "fence_a"))
     await asyncio.sleep(0.1)
-    fencer.cancel("node1")
-    await attempt
-    (result,) = results
-    assert isinstance(result, FenceFinished) and result.error
-    assert not (bin / "fence_a.log").exists() and not fencer.results[device].error
+    attempt.fencer.cancel("node1")
+    assert (await attempt.finish()).error
+    assert not (bin / "fence_a.log").exists() and not attempt.fencer.results[device].error
 
 
 async def test_delay_is_not_passed_to_the_agent(bin: Path) -> None:
@@ -142,18 +228,14 @@ async def test_attempt_succeeds_only_through_a_device_that_is_still_configured(
     bin: Path, port: str, succeeds: bool
 ) -> None:
     write_agent(bin, off='until [ -e "$0.go" ]; do sleep 0.01; done')
-    results: list[Event] = []
-    jobs: list[Coroutine[Any, Any, None]] = []
     old = FenceDevice("node1", "fence_a", (("port", "1"),))
-    fencer = fencing.Fencer(fencing.prepare_devices((old,), bin), lambda *events: results.extend(events), jobs.append)
-    fencer.fence(FenceNode("node1", 7))
-    attempt = asyncio.create_task(jobs[0])
-    await async_until((bin / "fence_a.log").exists)
+    attempt = Attempt(*fencing.prepare_devices((old,), bin))
+    fencer = attempt.fencer
+    await async_until(lambda: attempt.answers and "off" in read_actions(bin))
     new = replace(old, options=(("port", port),), location=SourceLocation("hbcore.yaml", 4))
     fencer.set_devices(fencing.prepare_devices((new,), bin))
     (bin / "fence_a.go").touch()
-    await attempt
-    assert (results == [FenceFinished("node1", 7)]) is succeeds
+    assert (await attempt.finish() == FenceFinished("node1", 7)) is succeeds
     assert (bin / "fence_a.log").read_text().split()[-1] == "action=on"
     assert len(fencer.results) == 1
 
@@ -179,12 +261,16 @@ async def test_device_with_a_wrong_port_fails_its_check_until_repaired(
 @pytest.mark.parametrize("agents", [["fence_sbd"], ["fence_sbd", "fence_a"]])
 async def test_node_without_sbd_needs_another_device(bin: Path, agents: list[str], status_only: bool) -> None:
     devices = tuple(FenceDevice("node1", write_agent(bin, agent).name) for agent in agents)
-    results: list[Event] = []
-    jobs: list[Coroutine[Any, Any, None]] = []
-    fencer = fencing.Fencer(devices, lambda *events: results.extend(events), jobs.append)
-    fencer.fence(FenceNode("node1", 7, status_only, lacks_sbd=True))
-    await jobs[0]
-    assert (results == [FenceFinished("node1", 7)]) is ("fence_a" in agents)
+    attempt = Attempt(*devices, request=FenceNode("node1", 7, status_only, lacks_sbd=True))
+    assert (await attempt.finish() == FenceFinished("node1", 7)) is ("fence_a" in agents)
+
+
+async def test_sbd_that_stops_during_the_wait_for_a_turn_gets_no_message(bin: Path) -> None:
+    attempt = Attempt(make_sbd_device(bin, 1), waits=True)
+    await async_until(lambda: attempt.answers)
+    attempt.fencer.permit(PermitFence("node1", lacks_sbd=True))
+    assert (await attempt.finish()).error
+    assert read_actions(bin, "fence_sbd") == "status"
 
 
 def make_sbd_device(folder: Path, msgwait_s: int, **options: str) -> FenceDevice:
@@ -199,15 +285,12 @@ def make_sbd_device(folder: Path, msgwait_s: int, **options: str) -> FenceDevice
 @pytest.mark.parametrize(
     ("msgwait_s", "options", "passes"),
     [
-        (10, {}, True),
-        (40, {}, False),
-        (40, {"power_timeout": "50"}, True),
-        (40, {"disable_timeout": "true"}, True),
-        (60, {"power_timeout": "90"}, False),
+        (40, {}, True),
+        (60, {}, False),
         (10, {"sbd_path": "/bin/false"}, False),
     ],
 )
-async def test_sbd_device_fails_its_check_unless_its_timeouts_exceed_msgwait(
+async def test_sbd_device_fails_its_check_unless_its_timeout_exceeds_msgwait(
     bin: Path, monkeypatch: pytest.MonkeyPatch, msgwait_s: int, options: dict[str, str], passes: bool
 ) -> None:
     monkeypatch.setattr(fencing, "FIRST_CHECK_DELAY_S", 0.0)
@@ -221,13 +304,8 @@ async def test_sbd_device_fails_its_check_unless_its_timeouts_exceed_msgwait(
 
 
 async def test_sbd_message_of_a_previous_daemon_counts_only_after_msgwait(bin: Path) -> None:
-    results: list[Event] = []
-    jobs: list[Coroutine[Any, Any, None]] = []
-    fencer = fencing.Fencer((make_sbd_device(bin, 1),), lambda *events: results.extend(events), jobs.append)
     started_at = time.monotonic()
-    fencer.fence(FenceNode("node1", 7, status_only=True))
-    await jobs[0]
-    assert results == [FenceFinished("node1", 7)]
+    assert await run_fence(make_sbd_device(bin, 1), status_only=True) == FenceFinished("node1", 7)
     assert time.monotonic() - started_at >= 1
 
 

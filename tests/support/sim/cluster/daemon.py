@@ -24,6 +24,7 @@ from hbcore.model.effects import (
     GroupRecord,
     LogEvent,
     OutdateReplica,
+    PermitFence,
     PersistState,
     PublishReport,
     ReportEvidence,
@@ -37,7 +38,6 @@ from hbcore.model.events import (
     AddressObserved,
     CommandReceived,
     Event,
-    FenceFinished,
     GroupEnvironment,
     GroupsAbandoned,
     GuardStatus,
@@ -56,6 +56,7 @@ from hbcore.model.override import Tombstone
 from tests.support.sim.cluster.batching import EventBatcher
 from tests.support.sim.cluster.drbd import TICK_NS
 from tests.support.sim.cluster.drbd_driver import SimDrbdDriver
+from tests.support.sim.cluster.fence_driver import SimFenceDriver
 from tests.support.sim.cluster.health_checks import SimHealthChecks
 from tests.support.sim.cluster.pulse import SimPulse
 from tests.support.sim.invariants.hooks import HookChecker
@@ -72,7 +73,6 @@ GATEWAY_MAC = b"\x02\0\0\0\0\xfe"
 STATUS_CHECK_NS = MS
 HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
 CLOCK_POLL_NS = 5 * SECOND  # between two readings of the wall clock
-POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
 MISSING_AGENT_OUTCOMES = {  # by operation, as in hbcore.agents.runner
     "start": OperationOutcome.FAILED,
     "stop": OperationOutcome.UNKNOWN,
@@ -139,7 +139,7 @@ class SimDaemon:
         self.event_queue: deque[Event] = deque()
         self.pulse_messages: deque[PublishReport | SetLeases | ReportEvidence] = deque()
         self._command_id = self._clock_due_ns = 0
-        self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
+        self._fence_driver = SimFenceDriver(self, self._schedule)
         self._hooks = HookChecker()
         self._batcher = EventBatcher() if machine.world.swarm.enables("batched-events", 0.93) else None
         self.drbd = SimDrbdDriver(self)
@@ -280,45 +280,13 @@ class SimDaemon:
         self.pulse_messages.append(message)
 
     def fence(self, fence: FenceNode) -> None:
-        """Power the target off after the device's delay, and on again unless `keep_off` is set.
+        self._fence_driver.fence(fence)
 
-        With `status_only`, only report whether it is off.
-        """
-        machine = self.machine
-        (target,) = [other for other in machine.peers if other.name == fence.node]
-        if fence.status_only:
-            error = "still powered on" if target.powered else ""
-            self._schedule(
-                STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation, error))
-            )
-            return
-
-        self._canceled_fences.discard(fence.node)
-
-        def send_command() -> None:
-            is_unreachable = machine.world.fence_devices_fail or machine.index in machine.world.network.output_dropped
-            if fence.node in self._canceled_fences or is_unreachable or fence.lacks_sbd:
-                self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
-            else:
-                # The device acts even if the sender is lost.
-                machine.world.schedule(machine.world.power_off_delay_ns, partial(power_off, machine.world.now))
-
-        def power_off(sent_ns: int) -> None:
-            machine.world.checker.on_fenced(machine, target, sent_ns)
-            if target.powered and not target.lacks_sbd:
-                target.power_off()
-                machine.world.schedule(
-                    fence.min_off_ns + POWER_ON_DELAY_NS,
-                    lambda: None if target.powered or fence.keep_off else target.boot(),
-                )
-            self._schedule(STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation)))
-
-        self._schedule(
-            next(device.delay_ns for device in machine.config.fencing if device.node == fence.node), send_command
-        )
+    def permit_fence(self, permit: PermitFence) -> None:
+        self._fence_driver.permit(permit)
 
     def cancel_fence(self, node: str) -> None:
-        self._canceled_fences.add(node)
+        self._fence_driver.cancel(node)
 
     def outdate_replica(self, outdate: OutdateReplica) -> None:
         self.drbd.outdate(outdate)

@@ -98,6 +98,16 @@ class SimNetwork(Struct):
             and self.can_receive(target, device)
         )
 
+    def can_reach_link_of(self, source: int, target: int) -> bool:
+        """True if `source` can talk to a device that is attached to the heartbeat network beside `target`."""
+        return any(
+            device not in self.pairs_cut
+            and self.can_send(source, device)
+            and self.can_receive(source, device)
+            and self.heartbeats_cut.isdisjoint({(device, source, target), (device, target, source)})
+            for device in self.link_interfaces
+        )
+
     def is_on_lan(self, machine: int) -> bool:
         """True if the machine's service interface works in both directions, so that clients can reach it."""
         return self.can_send(machine, self.service_interface) and self.can_receive(machine, self.service_interface)

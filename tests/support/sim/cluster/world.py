@@ -17,8 +17,9 @@ from msgspec import Struct, field
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
 from hbcore.model.effects import Effect, LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
-from tests.support.sim.cluster.daemon import POWER_OFF_DELAY_NS, SimDaemon
+from tests.support.sim.cluster.daemon import SimDaemon
 from tests.support.sim.cluster.drbd import SimVolume
+from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.network import SimNetwork, find_service_interface
 from tests.support.sim.cluster.pulse import SimPulse
@@ -111,7 +112,9 @@ class SimWorld:
             SimMachine(self, index, node_config, ppm=drift, offset_ns=offset)
             for index, (node_config, drift, offset) in enumerate(per_node)
         ]
-        self.fence_devices_fail = False
+        self.fence_devices_fail = False  # they answer status queries, but refuse to switch
+        self.fence_devices_share_links = False  # a device is reached through the heartbeat network, beside its node
+        self.fence_status_delay_ns = 0
         self.power_off_delay_ns = POWER_OFF_DELAY_NS
         self.create_daemon: Callable[..., SimDaemon] = SimDaemon  # a subclass can supply other resource agents
         self.log: list[SimLogEntry] = []

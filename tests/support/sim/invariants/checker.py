@@ -381,6 +381,12 @@ class InvariantChecker:
         if self.strict is not None:
             self.strict.on_command(machine, command)
 
+    def on_fence_command(self, fencer: SimMachine, target: SimMachine) -> None:
+        """Check F when `fencer` sends `off` to the device of `target`, whether or not the device will execute it."""
+        self.count("fence commands")
+        if self.strict is not None:
+            self.strict.on_fence_command(fencer, target)
+
     def on_fenced(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> None:
         """Check F when a device executes the command that `fencer` sent at `sent_ns`, in world time."""
         self.count("powered off by fencing")

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.policy.fence_causes import FenceCause
 from hbcore.model.commands import Command
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS
@@ -38,12 +39,22 @@ class FenceChecker:
         self._history = history
         self._observers: dict[SimMachine, list[Engine | None]] = {}  # of each machine's departure, until it is back
         self._fenced_ns: dict[tuple[SimMachine, SimMachine], int] = {}  # by fencer and target
-        self._turns_ns: dict[SimMachine, int] = {}  # when each node of a pair last began to fence its unreachable peer
+        self._turns_ns: dict[SimMachine, int] = {}  # when each node of a pair last sent `off` for its unreachable peer
+        self._causes: dict[tuple[SimMachine, str], FenceCause] = {}  # of the latest attempt, by fencer and target
         self._has_manual_fence = False
         self._answering_since_ns: dict[SimMachine, int] = {}  # by node of a pair, while its peer's probes reach it
 
-    def on_command(self, command: Command) -> None:
+    def on_command(self, machine: SimMachine, command: Command) -> None:
         self._has_manual_fence |= command.device
+        if command.device:
+            self._causes.pop((machine, command.node), None)
+
+    def on_attempt(self, fencer: SimMachine, node: str, cause: FenceCause) -> None:
+        self._causes[fencer, node] = cause
+
+    def get_cause(self, fencer: SimMachine, target: SimMachine) -> FenceCause | None:
+        """Return why the fencer began its current attempt, or None if an operator has asked for it."""
+        return self._causes.get((fencer, target.name))
 
     def on_fenced(self, fencer: SimMachine, target: SimMachine) -> None:
         self._fenced_ns[fencer, target] = fencer.world.now
@@ -67,8 +78,8 @@ class FenceChecker:
     def find_turn_conflict(self, fencer: SimMachine) -> str:
         """Describe the peer's turn if that began less than a fence delay before the fencer's; otherwise return "".
 
-        Only the commands are observable. One may come at the end of its turn, and the nodes have lost contact up to a
-        heartbeat interval apart (safety.md 11, rule 4).
+        Only the `off` commands are observable. One may come at the end of its turn, and the nodes have lost contact up
+        to a heartbeat interval apart (safety.md 11, rule 4).
         """
         peer = fencer.peers[0]
         if fencer.config.uses_majority or peer not in self._turns_ns:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
-from hbcore.engine.policy.fencing import AGENT_CALLS_PER_DEVICE
+from hbcore.engine.policy.fencing import compute_attempt_limit_ns
 from hbcore.model.config import MS, NEVER, SECOND
 from hbcore.model.effects import FenceNode, RunOperation
 from hbcore.model.events import (
@@ -194,8 +194,7 @@ class WorldHistory:
 
     def on_fence(self, machine: SimMachine, fence: FenceNode) -> None:
         target = next(peer for peer in machine.peers if peer.name == fence.node)
-        devices = (device for device in machine.config.fencing if device.node == fence.node)
-        duration_ns = sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in devices)
+        duration_ns = compute_attempt_limit_ns(machine.config, fence.node, machine.config.timing.fence_delay_ns)
         self._fences.append(_Fence(machine, target, machine.engine, self.world.now + duration_ns))
 
     def sample(self) -> None:

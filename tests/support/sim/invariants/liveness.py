@@ -206,7 +206,9 @@ def _takeover_wait_ns(config: ClusterConfig) -> int:
     if any(map(config.presumes_stop, config.groups)):
         waits_ns.append(unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns))
     if config.fencing and (config.fences_all_groups or any(group.exclusive for group in config.groups)):
-        waits_ns.append(lease.grace_ns + MAX_FENCE_DELAYS * timing.fence_delay_ns)
+        turn_ns = MAX_FENCE_DELAYS * timing.fence_delay_ns
+        delay_ns = max(device.delay_ns for device in config.fencing)  # it can cost a turn
+        waits_ns.append(lease.grace_ns + turn_ns + (delay_ns and delay_ns + turn_ns))
     return max(waits_ns)
 
 

@@ -69,13 +69,23 @@ class StrictChecks:
 
     def on_command(self, machine: SimMachine, command: Command) -> None:
         self.commands.on_command(machine, command)
-        self.fences.on_command(command)
+        self.fences.on_command(machine, command)
         self._livelock.on_command()
         self.outcomes.on_command(machine, command)
 
     def on_lease_renewed(self, machine: SimMachine, group: str, remaining_ns: int) -> None:
         if outlasts_wait_of_peers(machine, remaining_ns):
             self._report("B", group, f"the lease of {machine.name} lasts longer than its peers would wait")
+
+    def on_fence_command(self, fencer: SimMachine, target: SimMachine) -> None:
+        cause = self.fences.get_cause(fencer, target)
+        is_for_silence = cause in (FenceCause.SILENT, FenceCause.DEAF) and not fencer.config.uses_majority
+        if is_for_silence and self.fences.is_for_silence_alone(target):
+            self._report("F", "", f"{fencer.name} fences {target.name} for silence alone, but its host answers")
+        if cause not in (None, FenceCause.STOP_FAILED):  # nodes that are in contact do not race
+            self.fences.on_turn(fencer)
+            if conflict := self.fences.find_turn_conflict(fencer):
+                self._report("F", "", conflict)
 
     def on_fenced(self, fencer: SimMachine, target: SimMachine, sent_ns: int) -> None:
         self.fences.on_fenced(fencer, target)
@@ -125,13 +135,7 @@ class StrictChecks:
         elif type(effect) is LogEvent and effect.code in list(FenceCause):
             if objection := self.fences.find_objection(machine, effect.about):
                 self._report("F", "", f"{machine.name} fences {effect.about}, which {objection}")
-            is_for_silence = effect.code in (FenceCause.SILENT, FenceCause.DEAF) and not machine.config.uses_majority
-            if is_for_silence and self.fences.is_for_silence_alone(machine.peer):
-                self._report("F", "", f"{machine.name} fences {effect.about} for silence alone, but its host answers")
-            if effect.code != FenceCause.STOP_FAILED:  # nodes that are in contact do not race
-                self.fences.on_turn(machine)
-                if conflict := self.fences.find_turn_conflict(machine):
-                    self._report("F", "", conflict)
+            self.fences.on_attempt(machine, effect.about, FenceCause(effect.code))
         elif type(effect) is LogEvent and effect.code == "stop-blocked":
             self._check_block(machine, effect.about)
         elif type(effect) is LogEvent:

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 from hbcore.engine.membership import off
 from hbcore.model.commands import CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.effects import CancelFence, FenceNode
+from hbcore.model.effects import CancelFence, FenceNode, PermitFence
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.model.override import FencingOverride, Tombstone
+from hbcore.model.override import FencingOverride, NoSbdOverride, Tombstone
 from tests.support.engine.fenced_cluster import (
     DEADTIME_MS,
     GRACE_MS,
@@ -44,6 +44,97 @@ def start_manual_fencing(config: ClusterConfig) -> ScriptedCluster:
 
 def is_confirmed_off(cluster: ScriptedCluster) -> bool:
     return off.find_confirmation(cluster.engine.state, cluster.engine.state.peers["node1"]) is not None
+
+
+def miss_turn() -> ScriptedCluster:
+    """Return the standby of a pair, whose device has answered a fence delay after turn 0 began: in the owner's turn."""
+    cluster = start_fencing(PAIR)
+    cluster.run(GRACE_MS)
+    cluster.answer_fence_query()
+    return cluster
+
+
+@pytest.mark.parametrize("config", [PAIR, THREE], ids=["pair", "majority"])
+def test_each_answer_of_a_device_permits_one_command(config: ClusterConfig) -> None:
+    cluster = start_fencing(config)
+    assert cluster.fence_commands == []
+    cluster.answer_fence_query()
+    assert cluster.fence_commands == ["node1"]
+    cluster.run(4 * GRACE_MS)
+    assert cluster.fence_commands == ["node1"]
+
+
+def test_late_answer_costs_a_turn_but_not_the_fence() -> None:
+    cluster = miss_turn()
+    cluster.run(GRACE_MS - 1000)
+    assert cluster.fence_commands == []
+    cluster.run(1000)
+    assert cluster.fence_commands == cluster.fenced == ["node1"]
+    cluster.finish_fence()
+    assert is_confirmed_off(cluster)
+
+
+def test_retry_or_fallback_waits_for_a_turn_of_its_own() -> None:
+    cluster = start_fencing(PAIR)
+    cluster.answer_fence_query()
+    cluster.run(GRACE_MS)
+    cluster.answer_fence_query()
+    cluster.run(GRACE_MS - 1000)
+    assert cluster.fence_commands == ["node1"]
+    cluster.run(1000)
+    assert cluster.fence_commands == ["node1"] * 2
+
+
+@pytest.mark.parametrize("config", [PAIR, THREE], ids=["pair", "majority"])
+def test_device_that_returns_just_before_the_heartbeats_gets_no_command(config: ClusterConfig) -> None:
+    cluster = start_fencing(config)
+    cluster.run(2 * GRACE_MS)  # in a pair, this node's turn again
+    cluster.answer_fence_query()
+    cluster.peers["node1"].is_silent = False
+    cluster.run(4 * GRACE_MS)
+    assert cluster.fence_commands == []
+    assert CancelFence("node1") in cluster.effects
+
+
+def test_answer_after_the_cancellation_permits_nothing() -> None:
+    cluster = start_fencing()
+    cluster.peers["node1"].is_silent = False
+    cluster.run(2000)
+    cluster.answer_fence_query()
+    assert cluster.fence_commands == []
+
+
+def test_operator_does_not_wait_for_the_turn_of_an_automatic_attempt() -> None:
+    cluster = miss_turn()
+    cluster.command(CommandVerb.FENCE, "node1", device=True)
+    assert cluster.fence_commands == cluster.fenced == ["node1"]
+    cluster.finish_fence()
+    cluster.run(1000)
+    assert is_confirmed_off(cluster) and cluster.fenced == ["node1"]
+
+
+def test_failed_stop_takes_no_turn() -> None:
+    cluster = settle(PAIR, "node2")
+    cluster.report("node1", state=GroupRunState.BLOCKED)
+    cluster.run(2000)
+    cluster.answer_fence_query()
+    assert cluster.fence_commands == ["node1"]
+
+
+def test_permission_tells_that_sbd_has_stopped_meanwhile() -> None:
+    cluster = start_fencing()
+    cluster.engine.state.put_override(NoSbdOverride("node1"), cluster.now)
+    cluster.answer_fence_query()
+    assert PermitFence("node1", lacks_sbd=True) in cluster.effects
+
+
+def test_announcement_outlasts_the_wait_for_a_turn() -> None:
+    devices = tuple(replace(device, timeout_ns=SECOND) for device in PAIR.fencing)
+    cluster = start_fencing(replace(PAIR, fencing=devices))
+    state = cluster.engine.state
+    announcement = state.overrides.get(FencingOverride, "node1")
+    assert announcement is not None
+    assert announcement.expires_s > state.unix_s(cluster.now + 4 * PAIR.timing.fence_delay_ns)
 
 
 def test_failed_attempt_is_not_repeated_at_once() -> None:
