@@ -45,8 +45,8 @@ def is_race(peer: PeerView, cause: FenceCause) -> bool:
     return cause is not FenceCause.STOP_FAILED and not peer.left and peer.heard_ns > 0
 
 
-def is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> bool:
-    """True if this node may fence its only peer now, on behalf of `groups` (safety.md 11, rule 4).
+def is_own_turn(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if this node may fence its only peer now (safety.md 11, rule 4).
 
     Turn 0 begins a grace period after the last contact, and another one after each fence delay. What a node observes
     can make it miss a turn, but does not move one. The first turns alternate by the number of exclusive groups that
@@ -55,17 +55,13 @@ def is_own_turn(state: EngineState, peer: PeerView, groups: list[Group], now_ns:
     """
     contact_ns = (peer.two_way_ns or peer.heard_since_ns) - peer.echo_lag_ns
     turn, elapsed_ns = divmod(now_ns - contact_ns - peer.grace_ns, peer.fence_delay_ns)
-    is_shared = _is_count_shared(state, peer)
-    is_standby = is_shared and not peer.fence_attempt.held_count and _count_peer_groups(state, peer) > 0
-    if is_standby and turn >= TURNS_BY_COUNT - 1 and any(group.definition.takeover_delay_ns for group in groups):
-        return True  # a delayed takeover has waited long enough, and the owner has had its turn
     # The engine may step only once per heartbeat interval.
     length_ns = max(peer.fence_delay_ns // TURN_LENGTH_DIVISOR, 3 * state.lease.keepalive_ns // 2)
     if turn < 0 or elapsed_ns > length_ns:
         return False
     is_even = turn % 2 == 0
     if turn < TURNS_BY_COUNT:
-        return is_shared and is_even == _wins_by_count(state, peer)
+        return _is_count_shared(state, peer) and is_even == _wins_by_count(state, peer)
     return is_even == (state.node_name < peer.name)
 
 

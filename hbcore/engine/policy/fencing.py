@@ -172,8 +172,7 @@ def _is_command_due(state: EngineState, peer: PeerView, causes: list[tuple[Group
 def _may_go_first(state: EngineState, peer: PeerView, causes: list[tuple[Group, FenceCause]], now_ns: int) -> bool:
     """True if it is the turn of this node of a pair, or the peer is not racing to fence it."""
     _, cause = causes[0]
-    waiting = [group for group, _ in causes]
-    return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, waiting, now_ns)
+    return not fence_turns.is_race(peer, cause) or fence_turns.is_own_turn(state, peer, now_ns)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:

@@ -83,9 +83,15 @@ def c(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 def test_frozen_owner_is_fenced_and_its_exclusive_group_fails_over(c: Cluster) -> None:
     nodes = list(c.ready["nodes"])
-    start_with_fencing(c, nodes, yaml=YAML.replace("grace: 2", "grace: 2, fence_delay: 1"))  # a pair waits twice
+    start_with_fencing(c, nodes, yaml=YAML.replace("grace: 2", "grace: 2, fence_delay: 1"))
     with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
+        if len(nodes) == 2:  # its host still answers, and the lab has no watchdog
+            until(lambda: "why-fencing-withheld" in alarms(c, "node2"))
+            health = c.hbctl("node2", "health")
+            assert health.code == 2 and "hbctl node fence node1" in health.out
+            assert "fencing" not in event_codes(c, "node2")
+            assert c.hbctl("node2", "node", "fence", "node1", "--yes").code == 0
         c.wait_served(by="node2")
         print(c.outage_ms(since=frozen), event_codes(c, "node2"))
         assert "fenced" in event_codes(c, "node2")
@@ -102,16 +108,19 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_firewall_on_the_standby_gets_the_standby_fenced() -> None:
+@pytest.mark.parametrize("filtered", [["node2"], ["node1"], ["node1", "node2"]], ids="+".join)
+def test_firewall_that_drops_heartbeats_gets_nobody_fenced(filtered: list[str]) -> None:
     nodes = ("node1", "node2")
     with Cluster(nodes=nodes) as c:
-        start_with_fencing(c, nodes, yaml=VM_YAML)
+        start_with_fencing(c, nodes, yaml=YAML.replace("grace: 2", "grace: 2, fence_delay: 1"))
         with assert_no_split_brain(c):
-            assert c.run("node2", "nft", DROP_HEARTBEATS).code == 0
-            until(lambda: "peer-restarted" in event_codes(c, "node1"), 60)
+            for node in filtered:
+                assert c.run(node, "nft", DROP_HEARTBEATS).code == 0
+            until(lambda: "alarm-lost-node" in alarms(c, filtered[0]))
+            time.sleep(8)  # each node has had two turns
             c.wait_served(by="node1")
-        codes = event_codes(c, "node1")
-        assert codes.count("fencing-standby") == codes.count("fenced") == codes.count("group-started") == 1
+        assert not [code for node in nodes for code in event_codes(c, node) if code.startswith("fenc")]
+        assert event_codes(c, "node1").count("group-started") == 1
 
 
 @pytest.mark.slow

@@ -75,12 +75,9 @@ def run_turns(sim: MajoritySim, last_turn: int) -> list[tuple[int, str, str]]:
 
 def list_own_turns(state: EngineState, offset_ns: int = 0) -> list[int]:
     """Return in which of the turns -2 to 6 the node could fence a peer that fell silent, `offset_ns` into each."""
-    groups = list(state.groups.values())
     first_ns = state.peer.two_way_ns + GRACE_S * SECOND + offset_ns
     delay_ns = state.peer.fence_delay_ns
-    return [
-        turn for turn in range(-2, 7) if fence_turns.is_own_turn(state, state.peer, groups, first_ns + turn * delay_ns)
-    ]
+    return [turn for turn in range(-2, 7) if fence_turns.is_own_turn(state, state.peer, first_ns + turn * delay_ns)]
 
 
 def get_obstacle(sim: MajoritySim, number: int) -> str:
@@ -261,16 +258,11 @@ def test_node_whose_count_the_peer_does_not_know_takes_only_later_turns() -> Non
     assert list_own_turns(state) == [3, 5]
 
 
-def test_delayed_takeover_waits_only_for_the_first_turn_of_the_owner() -> None:
-    sim = start()
-    for number in (1, 2):
-        group = get_state(sim, number).groups[DATABASE]
-        group.definition = replace(group.definition, takeover_delay_ns=60 * SECOND)
-    assert list_own_turns(get_state(sim, 1), SECOND) == []
-    state = get_state(sim, 2)
-    assert list_own_turns(state, SECOND) == [2, 3, 4, 5, 6]
-    state.peer.fence_attempt.held_since_ns = state.peer.report_as_of_ns + 1
-    assert list_own_turns(state, SECOND) == []
+def test_delayed_takeover_waits_for_a_turn() -> None:
+    """An owner whose release went unheard fences too, so an exception could power off both nodes."""
+    sim = start(replace(PAIR, groups=(replace(PAIR.groups[0], takeover_delay_ns=7 * SECOND),)))
+    sim.node(1).power_off()
+    assert run_turns(sim, 3) == [(3, "node2", FenceCause.SILENT)]
 
 
 def test_turns_count_from_the_first_heartbeat_if_contact_was_never_two_way() -> None:
