@@ -23,7 +23,7 @@ from hbcore.api.requests.base import AdminRequest, ChangeRequest, QueryRequest
 from hbcore.api.requests.migration import BeginMigration
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.server.connection import sanitize_reason
 from hbcore.host.storage import migration_files
@@ -126,6 +126,13 @@ class ChangePlan(msgspec.Struct, frozen=True):
             by_node[node] = [*kept, *findings]
         return msgspec.structs.replace(self, preview=msgspec.structs.replace(self.preview, findings=by_node))
 
+    def add_hazard(self, hazard: Hazard | None) -> ChangePlan:
+        """Return this plan with a hazard, if there is one. It is part of `base`, so no harmless preview confirms it."""
+        if hazard is None:
+            return self
+        base = f"{self.preview.base} {hazard.message.code} {hazard.name}"
+        return msgspec.structs.replace(self, preview=msgspec.structs.replace(self.preview, hazard=hazard, base=base))
+
 
 @functools.singledispatch
 def plan_change(request: ChangeRequest, context: AdminContext) -> ChangePlan:
@@ -180,6 +187,8 @@ def apply_change(
         if not plan.preview.changed:
             return ApplyResult()
         if plan.preview.base != base:
+            if plan.preview.hazard is not None and plan.preview.base.partition(" ")[0] == base:
+                raise ControlError("state-changed")
             raise ControlError(plan.base_changed_code, name=context.config_dir)
         with _convert_os_errors():
             return plan.apply(on_progress)

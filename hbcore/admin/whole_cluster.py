@@ -15,7 +15,7 @@ from hbcore.admin.group_suspension import list_suspended
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.requests.host import DescribeNode, ResumeGroups, StartDaemon, StopDaemon, SuspendGroups
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.status import ClusterStatus
 
 JOIN_TIMEOUT_S = 60.0
@@ -115,7 +115,20 @@ def plan_start(nodes: ClusterNodes, request: StartDaemon) -> ChangePlan:
     steps += [make_message("start-all-step-absent", node=name, error=errors[name]) for name in absent]
     details = {"nodes": list(previews), "absent": absent}
     draft = DraftResult(command=f"{request.format_command()} --all", steps=steps, details=details)
-    return ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
+    plan = ChangePlan(draft, partial(_start_cluster, nodes, request, previews, errors))
+    return plan.add_hazard(_find_start_hazard(nodes, absent, statuses))
+
+
+def _find_start_hazard(
+    nodes: ClusterNodes, absent: Collection[str], statuses: Collection[ClusterStatus]
+) -> Hazard | None:
+    """Return the hazard of starting without a node that has a fence device, and is not known to be down."""
+    fenceable = {name for node in nodes.descriptions.values() for name in node.fenceable}
+    down = {node.name for status in statuses for node in status.nodes if node.contact == "left" or node.is_declared_off}
+    for name in absent:
+        if name in fenceable and name not in down:
+            return Hazard(message=make_message("hazard-fence", node=name), name=name)
+    return None
 
 
 def _start_cluster(

@@ -26,8 +26,14 @@ def add_digest(plan: ActionPlan, premise: object = None, *, down_groups: Contain
     return replace(plan, digest=hashlib.blake2b(content.encode(), digest_size=8).hexdigest())
 
 
-def refuse_if_different(plan: ActionPlan, action: Action) -> ActionPlan:
-    """Return the plan, with a refusal if it changes something and the user has confirmed another one."""
+def refuse_unless_confirmed(plan: ActionPlan, action: Action) -> ActionPlan:
+    """Return the plan, with a refusal if it changes something and is not what the user has agreed to.
+
+    A script agrees to any plan up to a level, and not to one digest: a stop on a failing cluster must not be refused
+    because a group has moved since the preview.
+    """
+    if plan.changed and plan.level > action.max_level:
+        return replace(plan, refusal=make_message("consent-required"))
     if plan.changed and action.plan_digest not in (None, plan.digest):
         return replace(plan, refusal=make_message("state-changed"))
     return plan

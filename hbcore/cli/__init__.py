@@ -12,7 +12,7 @@ A command builds a request, sends it to the API or to `hbcore.admin`, prints the
 raises `ControlError` on failure, which `hbctl` turns into a message and an exit code. `command` has the decorators and
 shared options, and `changes` previews, confirms and applies a change.
 
-`output` and `render` print and format; `prompts` and `passwords` prompt the user. `help_page`, `usage`, `completion`
-and `manpages` derive the help, usage errors, shell completion and manual pages from the tree. `compat` has the
-replacements for heartbeat's commands.
+`output` and `render` print and format; `consent`, `prompts` and `passwords` prompt the user. `help_page`, `usage`,
+`completion` and `manpages` derive the help, usage errors, shell completion and manual pages from the tree. `compat` has
+the replacements for heartbeat's commands.
 """

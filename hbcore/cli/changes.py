@@ -1,7 +1,7 @@
 """Preview a change request, ask for confirmation, apply it and print the result.
 
 On a terminal, nothing is changed until the user confirms, unless --yes or --json is given. Without a terminal, the
-command itself counts as confirmation, unless the change restarts a resource or destroys data: that requires --yes.
+change is made, unless it restarts a resource or needs consent (`hbcore.cli.consent`): that requires --yes.
 --yes never confirms that the other servers are stopped, or that a service may run twice, because scripts pass it
 routinely.
 """
@@ -25,12 +25,14 @@ from hbcore.api.schema.base import Message
 from hbcore.api.schema.changes import ApplyResult, DraftResult, OverlapQuestion
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.consent import ask_name, require_consent
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 
 SLOW_LOAD_S = 3.0
+OTHERS_STOPPED = "others-stopped"  # typed in place of the option of that name
 
 T = TypeVar("T")
 
@@ -41,21 +43,17 @@ def run_query(invocation: Invocation, request: QueryRequest[T]) -> T:
         return channel.query(request)
 
 
-def run_change(invocation: Invocation, request: ChangeRequest, *, confirm_name: str = "") -> int:
+def run_change(invocation: Invocation, request: ChangeRequest) -> int:
     """Make a change on the invocation's target, and return the exit code.
-
-    For a change that destroys data, `confirm_name` is the name that the user must type unless --yes is given.
 
     Raises:
         ControlError: The change was refused or declined, or failed before anything was changed.
     """
     with invocation.open_channel() as channel:
-        return review_and_apply(invocation, channel, request, confirm_name=confirm_name)
+        return review_and_apply(invocation, channel, request)
 
 
-def review_and_apply(
-    invocation: Invocation, channel: AdminChannel, request: ChangeRequest, *, confirm_name: str = ""
-) -> int:
+def review_and_apply(invocation: Invocation, channel: AdminChannel, request: ChangeRequest) -> int:
     """Like `run_change`, on a channel that is already open."""
     preview = channel.preview(request)
     if exclusive := ask_exclusive(invocation, preview.overlap):
@@ -65,7 +63,7 @@ def review_and_apply(
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
 
-    return review_plan(invocation, ChangePlan(preview, apply), confirm_name=confirm_name)
+    return review_plan(invocation, ChangePlan(preview, apply))
 
 
 def ask_exclusive(invocation: Invocation, overlap: OverlapQuestion | None) -> str:
@@ -85,7 +83,7 @@ def ask_exclusive(invocation: Invocation, overlap: OverlapQuestion | None) -> st
     return "false" if ask_yes_no(format_message("overlap-prompt")) else "true"
 
 
-def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str = "") -> int:
+def review_plan(invocation: Invocation, plan: ChangePlan) -> int:
     """Like `run_change`, for a plan that was made in this process, such as one that involves several hosts."""
     preview = plan.preview
     result = ApplyResult()
@@ -93,7 +91,7 @@ def review_plan(invocation: Invocation, plan: ChangePlan, *, confirm_name: str =
     if not invocation.json and not preview.has_errors:
         print_lines(format_preview(preview))
     if preview.changed and not preview.has_errors and not invocation.dry_run:
-        _require_confirmation(invocation, preview, confirm_name)
+        _require_confirmation(invocation, preview)
         forget_last_command()
         result = plan.apply(lambda message: None) if invocation.json else _apply_with_progress(plan)
         if not result.changed:
@@ -127,24 +125,22 @@ def _apply_with_progress(plan: ChangePlan) -> ApplyResult:
         cancel_timers()
 
 
-def _require_confirmation(invocation: Invocation, preview: DraftResult, name: str) -> None:
+def _require_confirmation(invocation: Invocation, preview: DraftResult) -> None:
     assumption = None if invocation.others_stopped else preview.assumption
-    if not invocation.is_interactive:
-        if assumption is not None:
+    if assumption is not None:
+        if not invocation.can_ask:
             raise ControlError("local-unconfirmed", assumption=assumption.coded)
-        if name and not invocation.yes:
-            raise ControlError("data-loss-unconfirmed")
-        if not invocation.yes:
-            _raise_refusal(preview.unconfirmed)
-        if preview.has_restarts and not invocation.yes:
+        if not ask_name(OTHERS_STOPPED):
+            raise ControlError("action-no-changes")
+    if (hazard := preview.hazard) is not None:
+        require_consent(invocation, hazard.message, hazard.name)
+    elif invocation.is_interactive:
+        if assumption is None and not ask_yes_no(format_message("action-confirm")):
+            raise ControlError("action-no-changes")
+    elif not invocation.yes and not invocation.is_routine:
+        _raise_refusal(preview.unconfirmed)
+        if preview.has_restarts:
             raise ControlError("restart-unconfirmed")
-        return
-    if name:
-        is_confirmed = ask(format_message("action-type-name", name=name)) == name
-    else:
-        is_confirmed = ask_yes_no(format_message("action-confirm" if assumption is None else "local-confirm"))
-    if not is_confirmed:
-        raise ControlError("action-no-changes")
 
 
 def _raise_refusal(refusal: Message | None) -> None:
@@ -193,6 +189,8 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     yield from (format_message("review-stops", group=names.get(group, group)) for group in preview.stops)
     if preview.assumption is not None:
         yield preview.assumption.text
+    if preview.hazard is not None:
+        yield preview.hazard.message.text
 
 
 def format_findings(preview: DraftResult, severities: tuple[str, ...]) -> list[str]:

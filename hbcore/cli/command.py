@@ -68,6 +68,7 @@ class Invocation:
         command: The path of the command. It is refused on connecting to a backend that lacks it.
         config: The configuration directory that was named, or None for the default.
         timeout_s: How long to wait for a command's effect, or None for the command's default.
+        is_routine: Skip the ordinary questions, as --yes does, but give no consent; see `hbcore.cli.consent`.
     """
 
     tool: str = "hbctl"
@@ -84,13 +85,19 @@ class Invocation:
     config: str | None = None
     local: bool = False
     others_stopped: bool = False
+    is_routine: bool = False
 
     @property
-    def is_interactive(self) -> bool:
-        """True if the user should be asked for confirmation."""
+    def can_ask(self) -> bool:
+        """True if the user can be asked, and has not answered in advance with --yes."""
         from hbcore.cli.output import has_terminal
 
         return not self.yes and not self.json and has_terminal()
+
+    @property
+    def is_interactive(self) -> bool:
+        """True if the user should be asked the ordinary questions too."""
+        return self.can_ask and not self.is_routine
 
     @property
     def target(self) -> ConnectionTarget | None:

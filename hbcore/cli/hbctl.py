@@ -78,12 +78,13 @@ EXIT_CODES = {
 }
 
 
-def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
+def main(argv: Sequence[str] | None = None, tool: str = "hbctl", *, is_routine: bool = False) -> int:
     """Run hbctl and return its exit code.
 
     Args:
         argv: The arguments without the program name; None uses `sys.argv`.
         tool: The name under which the command was invoked, for messages and for the actor recorded in events.
+        is_routine: See `Invocation.is_routine`.
     """
     reopen_closed_streams()
     if argv is None:  # in a process of its own, collections would mostly scan the imported modules
@@ -100,7 +101,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
             from hbcore.cli import completion
 
             return completion.run_instruction(instruction)
-        return _run_command(Invocation(tool=tool), arguments)
+        return _run_command(Invocation(tool=tool, is_routine=is_routine), arguments)
     except KeyboardInterrupt:
         return _EXIT_INTERRUPTED
     except BrokenPipeError:

@@ -11,6 +11,8 @@ from hbcore.model.override import Override, OverrideKind, Procedure
 from hbcore.model.undo import StateChange
 
 MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
+# The level of a plan that can power off a node, cause a second writer or lose data. No script runs it without --yes.
+CONSENT_LEVEL = 4
 
 
 class CommandVerb(StrEnum):

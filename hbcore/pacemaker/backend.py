@@ -25,7 +25,7 @@ from hbcore.api.command_support import PACEMAKER, list_verbs
 from hbcore.api.errors import ControlError, check_helper_reply, make_message
 from hbcore.api.job_log import JobLogs
 from hbcore.api.methods import REQUEST_METHODS
-from hbcore.api.plan_digest import refuse_if_different
+from hbcore.api.plan_digest import refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     UNDO_VERB,
     Action,
@@ -251,7 +251,7 @@ class PacemakerBackend:
         for _ in range(MAX_PATCH_ATTEMPTS):
             before = await self._observe()
             planned = await planner.plan_action(action, before)
-            plan = refuse_if_different(planned.plan, action)
+            plan = refuse_unless_confirmed(planned.plan, action)
             if plan.refusal is None and action.verb == planner.WHAT_IF_VERB:
                 plan = replace(plan, refusal=make_message("preview-only"))
             if not plan.changed:

@@ -25,14 +25,14 @@ from hbcore.api.action_commands import format_action
 from hbcore.api.command_support import PACEMAKER, check_verb
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.plan_digest import add_digest
-from hbcore.api.schema.actions import UNDO_VERB, Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.actions import CONSENT_LEVEL, NAME_LEVEL, UNDO_VERB, Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.status import ClusterStatus, GroupStatus, LocationOverride
 from hbcore.api.undo_id import UndoRecord, decode_record, encode_record
 from hbcore.messages.coded_text import coded
 from hbcore.messages.time_format import format_duration
 from hbcore.model.undo import MAX_SCORE, Setting, SettingKind, StateChange, is_restored, list_changes
-from hbcore.pacemaker import tools, undo
+from hbcore.pacemaker import hazards, tools, undo
 from hbcore.pacemaker.cib import constraints, meta, roles, rules
 from hbcore.pacemaker.cib.attributes import MIGRATION_PASSIVE, MIGRATION_PROPERTY
 from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, is_promoted_role
@@ -194,14 +194,14 @@ async def plan_action(action: Action, now: Observation) -> CrmCommandPlan:
     """
     planned = await _build_plan(action, now)
     plan = replace(planned.plan, command=format_action(action, now.status.display_names))
-    return replace(planned, plan=add_digest(plan))
+    return replace(planned, plan=add_digest(hazards.raise_level(plan, action, now)))
 
 
 async def _build_plan(action: Action, now: Observation) -> CrmCommandPlan:
     status = now.status
     if action.verb == WHAT_IF_VERB:
         return CrmCommandPlan(await _plan_node_loss([action.node or "", *action.also], now), CrmCommand())
-    level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
+    level = {"group-stop": NAME_LEVEL, "fence": CONSENT_LEVEL}.get(action.verb, 2)
     plan = ActionPlan(action=action.verb, command="", effects=[], warnings=[], refusal=None, level=level)
     if refusal := check_verb(action.verb, PACEMAKER):
         return CrmCommandPlan(replace(plan, refusal=refusal), CrmCommand())
@@ -349,7 +349,7 @@ async def _plan_undo(action: Action, plan: ActionPlan, command: CrmCommand, now:
     summary = PlannedEffect(kind="mode", subject=now.status.cluster, message=make_message("pcmk-undo"))
     plan = replace(plan, effects=[summary, *effects])
     stops = any(change.kind is SettingKind.STOPPED and change.before.value.lower() == "stopped" for change in changes)
-    return CrmCommandPlan(replace(plan, level=3) if stops and plan.stopped_group else plan, command, patch)
+    return CrmCommandPlan(replace(plan, level=NAME_LEVEL) if stops and plan.stopped_group else plan, command, patch)
 
 
 def _to_move(group: str, setting: Setting) -> Action:
@@ -597,6 +597,7 @@ async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> t
             change are omitted.
     """
     idle = not status.pending and all(get_worst_state(group) in ("started", "stopped") for group in status.groups)
+    idle = idle and not any(node.state in ("unclean", "fencing") for node in status.nodes)
     (_, actions), (_, baseline), patch = await asyncio.gather(
         run_scheduler("--xml-file", str(after)),
         _skip_simulation() if idle else run_scheduler("--xml-file", str(before)),

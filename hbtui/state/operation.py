@@ -148,6 +148,7 @@ class Operation:
         try:
             if isinstance(self.command, Action):
                 assert isinstance(self.preview, ActionPlan)
+                reason = reason or self.command.reason
                 return await self._act(replace(self.command, plan_digest=self.preview.digest, reason=reason))
             assert isinstance(self.preview, DraftResult)
             return await self._apply(self.command, self.preview, reason)
@@ -171,6 +172,8 @@ class Operation:
         entry = self._record_acceptance()
         store = self.model.store
         started_at = self.model.clock()
+        if not response.command_id:  # an acknowledgment has nothing to wait for
+            return Outcome("done", self._format_elapsed("tui-plan-done", started_at))
         try:
             while True:
                 client = self.model.get_client(self.target)

@@ -135,7 +135,8 @@ def render_warnings(messages: Sequence[tuple[str, str]], model: impact.NameSourc
 
 def list_warnings(preview: ActionPlan | DraftResult, model: impact.NameSource) -> list[tuple[str, str]]:
     if isinstance(preview, DraftResult):
-        return validation.list_messages(preview, {**model.display_names, **preview.display_names})
+        hazards = [] if preview.hazard is None else [(preview.hazard.message.text, "warn")]
+        return [*hazards, *validation.list_messages(preview, {**model.display_names, **preview.display_names})]
     return [(warning.text, "warn") for warning in preview.warnings]
 
 

@@ -25,7 +25,7 @@ from textual.widgets import Button, Input, Label
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config import build_undo_request
-from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
+from hbcore.api.schema.actions import CONSENT_LEVEL, NAME_LEVEL, Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -46,7 +46,6 @@ from screens.dialogs.overlap import OverlapDialog
 CONFIRM_DELAY_S = 3.0
 MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
-NAME_LEVEL, COUNTDOWN_LEVEL = 3, 4  # see `ActionPlan.level`
 SUCCESS_TIMEOUT_S = 10.0
 PROBLEM_TIMEOUT_S = 30.0
 MAX_TITLE_WIDTH = 34  # in the message row, where the outcome must remain visible
@@ -154,8 +153,10 @@ class ConfirmDialog(ModalScreen[bool]):
 
     @property
     def _confirm_name(self) -> str:
-        """The name that the caller requires, or else one for a change that deletes groups, even an undo."""
+        """The name that the caller requires, or else one for a change that has a hazard or deletes groups."""
         preview = self.operation.preview
+        if not self._given_name and isinstance(preview, DraftResult) and preview.hazard is not None:
+            return self.model.short_name(preview.hazard.name)
         if self._given_name or not isinstance(preview, DraftResult) or not preview.deletes:
             return self._given_name
         if len(preview.deletes) > 1 and self.model.status is not None:
@@ -180,7 +181,8 @@ class ConfirmDialog(ModalScreen[bool]):
         group = preview.stopped_group if self.operation.undoes and isinstance(preview, ActionPlan) else command.group
         if group:
             return [self.model.display_names.get(group, group), group]
-        name = command.node or (self.model.status.cluster if self.model.status else "")
+        status = self.model.status
+        name = command.node or (status.cluster or status.node if status else "")
         return [self.model.short_name(name), name]
 
     @property
@@ -201,12 +203,12 @@ class ConfirmDialog(ModalScreen[bool]):
         if isinstance(preview, DraftResult) and preview.has_errors:
             return format_message("tui-change-errors")
         source = self.model.store.sources.get(self.operation.target, self.model.source)
-        if self.level >= COUNTDOWN_LEVEL and source.age(now) > MAX_STATUS_AGE_S:
+        if self.level >= CONSENT_LEVEL and source.age(now) > MAX_STATUS_AGE_S:
             return format_message("tui-plan-stale", age=formatting.format_age(source.age(now)))
         if self.name_missing:
             self._armed_at = None
             return format_message("tui-plan-type", name=self.accepted_names[0])
-        if self.level >= COUNTDOWN_LEVEL:
+        if self.level >= CONSENT_LEVEL:
             self._armed_at = self._armed_at or now + CONFIRM_DELAY_S
             if now < self._armed_at:
                 return format_message("tui-plan-countdown", seconds=math.ceil(round(self._armed_at - now, 3)))
@@ -321,7 +323,7 @@ class ConfirmDialog(ModalScreen[bool]):
         if self.sent_at is None and self.operation.is_target_replaced:
             self.operation.preview = None
             self.refresh_preview(((format_message("tui-plan-other-node", node=self.model.source.name), "warn"),))
-        elif self.sent_at is not None or self.level >= COUNTDOWN_LEVEL:  # other steps go on after one has failed
+        elif self.sent_at is not None or self.level >= CONSENT_LEVEL:  # other steps go on after one has failed
             self.paint()
 
     # -- Painting ------------------------------------------------------------------------------------------------------

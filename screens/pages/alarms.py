@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
 from textual import work
 from textual.widgets import Input
 
@@ -160,13 +161,23 @@ class AlarmsPage(InputView, TableDetailView):
 
     @work(group="acknowledge", exit_on_error=False)
     async def _acknowledge(self, alarms: Sequence[Alarm], reason: str) -> None:
-        """Acknowledge the alarms in order, stopping at the first refusal or error."""
+        """Acknowledge the alarms in order, stopping at the first refusal or error. Ask for those that need consent."""
         target = self.model.source.target
+        postponed = []
         try:
-            for name in dict.fromkeys(f"{alarm.code} {alarm.subject}" for alarm in alarms):
-                outcome = await self.model.act(target, Action(verb="acknowledge", alarm=name, reason=reason))
-                if outcome.plan.refusal is not None:
-                    self.notify(outcome.plan.refusal.text, severity="warning")
+            for code, subject in dict.fromkeys((alarm.code, alarm.subject) for alarm in alarms):
+                action = Action(verb="acknowledge", alarm=f"{code} {subject}", reason=reason)
+                if (await self.model.plan(target, action)).needs_consent:
+                    postponed.append(replace(action, group=subject))  # the dialog asks for the group's name
+                elif (refusal := (await self.model.act(target, action)).plan.refusal) is not None:
+                    self.notify(refusal.text, severity="warning")
                     return
         except ControlError as error:
             self.notify(str(error), severity="warning")
+        else:
+            self._ask_for_consent(postponed)
+
+    def _ask_for_consent(self, actions: Sequence[Action]) -> None:
+        """Open a dialog for each action in turn, until the user cancels one."""
+        if actions:
+            self.app.confirm(actions[0], on_close=lambda sent: sent and self._ask_for_consent(actions[1:]))

@@ -36,7 +36,7 @@ from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_s
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.schema.actions import PlannedEffect
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.undo_id import CONFIG_PREFIX, UndoRecord, encode_record
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
@@ -45,7 +45,7 @@ from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Address, Problem, Resource
 from hbcore.model.undo import list_changes
-from hbcore.pacemaker import fence_agents, planner, snapshot, tools, undo
+from hbcore.pacemaker import fence_agents, hazards, planner, snapshot, tools, undo
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.cib import attributes, groups, meta, primitives, roles
 from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
@@ -90,6 +90,7 @@ class CibChange(Struct, frozen=True):
         new_addresses: The virtual IPs that the change introduces.
         undo_id: The ID that undoes it; "" if there is none.
         deletes: The groups of which no resource remains.
+        hazard: See `DraftResult.hazard`.
     """
 
     group: str
@@ -103,6 +104,7 @@ class CibChange(Struct, frozen=True):
     new_addresses: Sequence[Address] = ()
     undo_id: str = ""
     deletes: Sequence[str] = ()
+    hazard: Hazard | None = None
 
 
 def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
@@ -123,7 +125,8 @@ def plan_cib_change(context: AdminContext, edit: CibEdit) -> ChangePlan:
         base=change.digest,
         effects=list(change.effects),
     )
-    return ChangePlan(preview, lambda on_progress: asyncio.run(_apply_change(edit, change, context, on_progress)))
+    plan = ChangePlan(preview, lambda on_progress: asyncio.run(_apply_change(edit, change, context, on_progress)))
+    return plan.add_hazard(change.hazard)
 
 
 def plan_cib_undo(context: AdminContext, record: UndoRecord) -> ChangePlan:
@@ -261,8 +264,9 @@ async def _build_change(edit: CibEdit) -> CibChange:
     record = UndoRecord(changes, undo.compute_config_digest(before), undo.compute_config_digest(after))
     undo_id = encode_record(record, CONFIG_PREFIX)
     deletes = _list_removed_groups(before, after)
+    hazard = hazards.find_change_hazard(now, new_state, effects)
     return CibChange(
-        group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id, deletes
+        group, patch, redacted, digest, effects, findings, to_stop, status.node, new_addresses, undo_id, deletes, hazard
     )
 
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from hbcore.admin.change import changeset, check_trial, dependent_storage, local_change, two_versions
+from hbcore.admin.change import changeset, check_trial, dependent_storage, hazards, local_change, two_versions
 from hbcore.admin.change.adoption_step import add_adoption
 from hbcore.admin.change.changeset import Changeset, EditPolicy
 from hbcore.admin.change.ha_cf_change import build_sync_edit, decode_file, encode_text
@@ -77,7 +77,7 @@ def plan_file_change(
 
     def complete(plan: ChangePlan) -> ChangePlan:
         findings = [*used_addresses, *_warn_of_lost_fencing(draft), *_list_warnings(draft), *_list_outcomes(draft)]
-        plan = add_adoption(plan, context, draft).add_findings(findings)
+        plan = add_adoption(plan, context, draft).add_findings(findings).add_hazard(hazards.find_hazard(draft))
         return check_trial.add_trials(plan, draft) if try_checks else plan
 
     draft = prepare(after, ha_cf)

@@ -33,7 +33,7 @@ from hbcore.api.requests.drbd import (
     format_amount,
 )
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.events import RecoveryEventParams
 from hbcore.api.schema.replication import ConfigFinding
 from hbcore.api.schema.status import ClusterStatus, GroupStatus
@@ -234,7 +234,8 @@ def plan_recovery(request: RecoverSplitBrain, context: AdminContext) -> ChangePl
         return replace(result, messages=messages)
 
     preview = replace(_build_preview(victim, survivor), command=context.command, base="".join(digests.values()))
-    return ChangePlan(preview, apply, "recover-changed")
+    hazard = Hazard(message=make_message("hazard-discard", node=victim.node), name=victim.node)
+    return ChangePlan(preview, apply, "recover-changed").add_hazard(hazard)
 
 
 def _build_preview(victim: NodeCopy, survivor: NodeCopy) -> DraftResult:

@@ -43,7 +43,7 @@ from hbcore.api.requests.host import (
     StopDaemon,
     SuspendGroups,
 )
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.server.auth import GROUP_ROLES, lookup_gid
 from hbcore.config.load import parse_draft
 from hbcore.host.firewall.inspect_nftables import read_ruleset
@@ -75,6 +75,7 @@ def describe_node(request: DescribeNode, context: AdminContext) -> NodeDescripti
         node=get_local_node_name(),
         cluster=config.cluster,
         nodes=list(config.nodes),
+        fenceable=list(config.fenceable_nodes),
         is_running=is_running,
         status=status,
     )
@@ -139,7 +140,9 @@ def plan_remove_gates(request: RemoveGates, context: AdminContext) -> ChangePlan
         return ApplyResult(changed=True, messages=unit_release.remove_unit_gates())
 
     steps = unit_release.describe_release(context.config_dir)
-    return ChangePlan(DraftResult(command=context.command, steps=steps), apply)
+    node = get_local_node_name()
+    hazard = Hazard(message=make_message("hazard-no-gates", node=node), name=node)
+    return ChangePlan(DraftResult(command=context.command, steps=steps), apply).add_hazard(hazard)
 
 
 def _list_missing_groups(request: InstallService | InstallMonitoring) -> list[str]:

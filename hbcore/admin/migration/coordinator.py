@@ -25,7 +25,7 @@ from hbcore.api.requests.migration import (
     RunMigrationStep,
 )
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.api.schema.replication import ConfigFinding
 
 COMMAND = f"hbctl {BeginMigration.COMMAND}"
@@ -63,7 +63,7 @@ def plan_migration(
         result = _run_schedule(nodes, states, schedule, absent, on_step, on_progress, begin)
         return _conclude(result, "migration-done", "migration-stopped", absent)
 
-    return ChangePlan(preview, apply)
+    return ChangePlan(preview, apply).add_hazard(_find_hazard(absent))
 
 
 def plan_rollback(nodes: ClusterNodes, absent: Collection[str], on_step: StepCallback) -> ChangePlan:
@@ -78,7 +78,14 @@ def plan_rollback(nodes: ClusterNodes, absent: Collection[str], on_step: StepCal
         result = _run_schedule(nodes, states, schedule, absent, on_step, on_progress)
         return _conclude(result, "migration-rolled-back", "migration-rollback-stopped", absent)
 
-    return ChangePlan(_build_preview(f"{COMMAND} --rollback", schedule, []), apply)
+    return ChangePlan(_build_preview(f"{COMMAND} --rollback", schedule, []), apply).add_hazard(_find_hazard(absent))
+
+
+def _find_hazard(absent: Collection[str]) -> Hazard | None:
+    """Return the hazard of confirming nodes as off, which is that of `hbctl fence confirm`."""
+    if not absent:
+        return None
+    return Hazard(message=make_message("hazard-confirm-off", nodes=", ".join(absent)), name=min(absent))
 
 
 def _inspect(nodes: ClusterNodes, absent: Collection[str]) -> NodeStates:

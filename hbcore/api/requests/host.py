@@ -23,6 +23,7 @@ class NodeDescription(ApiStruct, frozen=True, kw_only=True):
         node: Its node name.
         cluster: The cluster name in its configuration.
         nodes: The nodes in its configuration.
+        fenceable: Those of them that have a fence device.
         is_running: hbcored is running there.
         status: What that hbcored reports; null if it is not running or does not answer.
     """
@@ -30,6 +31,7 @@ class NodeDescription(ApiStruct, frozen=True, kw_only=True):
     node: str
     cluster: str
     nodes: list[str]
+    fenceable: list[str] = []
     is_running: bool
     status: ClusterStatus | None = None
 

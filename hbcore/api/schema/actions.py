@@ -13,6 +13,7 @@ MAX_PIN_DURATION_S = 365 * 86400
 MAX_UNDO_ID_CHARS = 4000  # below the length at which strings are truncated
 UNDO_VERB = "undo"
 ACTION_UNDO_PREFIX = "a"  # begins every `ActionPlan.undo_id`, and no `ApplyResult.undo_id`
+NAME_LEVEL, CONSENT_LEVEL = 3, 4  # see `ActionPlan.level`
 Scope = Literal["all", "local", "foreign", "failback"]
 
 
@@ -70,7 +71,9 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
         warnings: Risks that the operator should read before confirming.
         refusal: Why the action would be refused; null if it is allowed.
         level: The confirmation that a client should require: 1 for none, 2 to show the plan and ask, 3 to have the user
-            type a name, 4 to add a countdown to that. 0 if there is nothing to confirm.
+            type a name. A script may skip these. At 4, the action can power off a node, cause a second writer, lose
+            data or end an alarm about data, so it needs a typed name or a script's explicit consent. 0 if there is
+            nothing to confirm.
         undo_id: The ID that undoes the action; "" if it cannot be undone. Use the one in the result of "act".
         unchanged: Why the action would change nothing; otherwise null. Such an action is accepted, and "wait" reports
             whether its effect is really in place.
@@ -90,6 +93,11 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     def changed(self) -> bool:
         """True if executing the action changes anything."""
         return self.refusal is None and self.unchanged is None
+
+    @property
+    def needs_consent(self) -> bool:
+        """True if the action must not run merely because it was requested."""
+        return self.changed and self.level >= CONSENT_LEVEL
 
     @property
     def stopped_group(self) -> str:
@@ -124,6 +132,8 @@ class Action(ApiStruct, frozen=True, kw_only=True):
         reason: The operator's comment, which is recorded with the command.
         plan_digest: The `digest` of the plan that the user confirmed. If the plan would now be different, the action is
             refused with the code "state-changed". Null skips this check.
+        max_level: The highest `ActionPlan.level` that the caller accepts. The action is refused with the code
+            "consent-required" if its plan has a higher one when it is executed. hbctl sends 3 unless it has consent.
         confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
         ignore_arp: With `confirm_off`: the node is off even if the network answers ARP or NDP for it. This has no
             effect with Pacemaker, which does not probe.
@@ -144,6 +154,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     scope: Scope = "all"
     reason: str = ""
     plan_digest: str | None = None
+    max_level: Annotated[int, msgspec.Meta(ge=NAME_LEVEL)] = CONSENT_LEVEL
     confirm_off: bool = False
     ignore_arp: bool = False
     tool: str = ""

@@ -75,6 +75,18 @@ class OverlapQuestion(ApiStruct, frozen=True, kw_only=True):
     if_no: Message
 
 
+class Hazard(ApiStruct, frozen=True, kw_only=True):
+    """How a change can power off a node, cause a second writer or lose data.
+
+    Attributes:
+        message: What can happen.
+        name: The name of the node, group or cluster that the user types to consent.
+    """
+
+    message: Message
+    name: str
+
+
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
     """A preview of what a configuration change would do.
 
@@ -94,6 +106,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
         display_names: The display name of each group, by its ID.
         assumption: What a change on this node only takes for granted about the others; otherwise null. A client must
             have the operator confirm it before "apply".
+        hazard: Why "apply" needs the operator's consent, by a typed name or a script's explicit option; otherwise null.
         overlap: What a client should ask its user first, even if the preview has a refusal or errors; otherwise null.
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
@@ -112,6 +125,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     settings: list[SettingChange] = []
     display_names: dict[str, str] = {}
     assumption: Message | None = None
+    hazard: Hazard | None = None
     overlap: OverlapQuestion | None = None
     details: dict[str, Any] = {}
 

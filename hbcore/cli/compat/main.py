@@ -69,14 +69,18 @@ def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby:
         return EXIT_FAILURE
     from hbcore.cli import hbctl
 
+    def run(*arguments: str) -> int:
+        # Heartbeat's commands ask nothing and have no --yes, so a script that calls them has consented to nothing.
+        return EXIT_OK if hbctl.main(arguments, tool, is_routine=True) == EXIT_OK else EXIT_FAILURE
+
     status = _query_status(tool) if leave_standby else None
     if status is not None and any(n.name == status.node and n.state == "standby" for n in status.nodes):
         if all(group.node == status.node for group in status.groups):  # the groups only have to start here
-            return EXIT_OK if hbctl.main(["online", "--yes"], tool) == EXIT_OK else EXIT_FAILURE
+            return run("online")
         # Do not wait for a failback: it would leave nothing to take over. The takeover verifies both commands.
-        if hbctl.main(["online", "--yes", "--no-wait"], tool) != EXIT_OK:
+        if run("online", "--no-wait") != EXIT_OK:
             return EXIT_FAILURE
-    return EXIT_OK if hbctl.main([command, *argv, "--yes", "--compat"], tool) == EXIT_OK else EXIT_FAILURE
+    return run(command, *argv, "--compat")
 
 
 def _query_status(tool: str) -> ClusterStatus | None:

@@ -63,7 +63,7 @@ def _install(
 ) -> int:
     if request.prefix != "/":  # like an offline configuration, a staging tree needs no access to the runtime directory
         invocation = dataclasses.replace(invocation, config=request.prefix)
-    exit_code = run_change(dataclasses.replace(invocation, yes=True), request)  # interrupts nothing, so do not ask
+    exit_code = run_change(dataclasses.replace(invocation, is_routine=True), request)  # it interrupts nothing
     if next_steps_code and exit_code == EXIT_OK and not invocation.json and not invocation.dry_run:
         print_lines(format_message(next_steps_code).splitlines())
     return exit_code

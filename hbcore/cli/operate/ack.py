@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from hbcore.api.client.public import ApiClient, ControlError, fetch_cluster_view, find_acknowledgment
-from hbcore.api.schema.actions import Action
+from hbcore.api.schema.actions import Action, ActionPlan
 from hbcore.api.schema.status import Alarm
 from hbcore.cli.command import Invocation, argument, command, confirmation_options, option
+from hbcore.cli.consent import require_consent
 from hbcore.cli.output import EXIT_OK, print_json, print_lines
 from hbcore.messages import format_message
 
@@ -26,13 +27,17 @@ def ack(invocation: Invocation, about: str, reason: str) -> int:
             if about in ("", alarm.code, alarm.subject, names.get(alarm.subject))
             and find_acknowledgment(alarm, [status]) is None
         ]
-        for alarm in selected:
+        actions = {}
+        for alarm in selected:  # a refusal must come before the first acknowledgment
             action = Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=reason)
-            plan = (
-                await client.plan_action(action) if invocation.dry_run else (await client.execute_action(action)).plan
-            )
-            if plan.refusal is not None:
-                raise ControlError.from_message(plan.refusal)
+            plan = _require_allowed(await client.plan_action(action))
+            if plan.needs_consent and action.alarm not in actions and not invocation.dry_run:
+                if invocation.can_ask:
+                    print_lines([alarm.text, plan.warnings[0].text])
+                require_consent(invocation, plan.warnings[0], names.get(alarm.subject, alarm.subject), alarm.subject)
+            actions[action.alarm] = action
+        for action in () if invocation.dry_run else actions.values():
+            _require_allowed((await client.execute_action(action)).plan)
         return selected
 
     alarms = invocation.call_api(acknowledge)
@@ -44,3 +49,9 @@ def ack(invocation: Invocation, about: str, reason: str) -> int:
         lines = [format_message("alarm-acknowledged", alarm=alarm.text) for alarm in alarms]
         print_lines(lines or [format_message("ack-none")])
     return EXIT_OK
+
+
+def _require_allowed(plan: ActionPlan) -> ActionPlan:
+    if plan.refusal is not None:
+        raise ControlError.from_message(plan.refusal)
+    return plan

@@ -4,8 +4,7 @@ Each resolves names, confirms the plan if necessary, sends an `Action` and waits
 is already in force succeeds once that postcondition holds. `simulate node-loss` only shows a plan.
 
 On a terminal, an action that is risky or interrupts a service runs only after the user has confirmed its plan, unless
---yes or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including
-`fence confirm`. The exceptions are force-quorum, `drbd promote` and --ignore-arp, which then require --yes.
+--yes or --json is given. Where nobody can be asked, it runs unless its plan needs consent (`hbcore.cli.consent`).
 """
 
 from __future__ import annotations
@@ -23,12 +22,21 @@ from msgspec.structs import replace
 
 from hbcore.admin import name_matching
 from hbcore.api.client.last_command import forget_last_command
-from hbcore.api.errors import ControlError
-from hbcore.api.schema.actions import MAX_PIN_DURATION_S, Action, ActionPlan, Scope, SettleResult
+from hbcore.api.plan_digest import refuse_unless_confirmed
+from hbcore.api.schema.actions import (
+    MAX_PIN_DURATION_S,
+    NAME_LEVEL,
+    Action,
+    ActionPlan,
+    ActionResponse,
+    Scope,
+    SettleResult,
+)
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.command import DurationType, HbctlCommand, Invocation, action_options, argument, command, option
-from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask, ask_yes_no, print_json, print_lines, print_notice
+from hbcore.cli.consent import ask_name
+from hbcore.cli.output import EXIT_FAILURE, EXIT_OK, ask_yes_no, print_json, print_lines, print_notice
 from hbcore.cli.undo_hint import offer_undo
 from hbcore.messages import format_message
 
@@ -41,8 +49,6 @@ PROGRESS_REPEAT_S = 10.0  # interval of progress messages while nothing changes
 SCOPES = get_args(Scope)
 # As `Action.node`, stands for the connected node until names are resolved. No command line can contain it.
 THIS_NODE = "\0"
-# The verbs that are refused without a prompt or --yes, and the message code of that refusal.
-UNCONFIRMED_ERRORS = {"force-quorum": "force-unconfirmed", "drbd-promote": "data-loss-unconfirmed"}
 
 
 def _parse_duration(ctx: click.Context, param: click.Parameter, text: str | None) -> int:
@@ -247,26 +253,23 @@ def run_action(invocation: Invocation, action: Action, *, compat: bool = False) 
         if invocation.dry_run:
             return print_dry_run(invocation, await client.plan_action(request), names)
         shows_plan = not invocation.json
-        if invocation.is_interactive:
+        if not invocation.yes:
             plan = await client.plan_action(request)
-            if needs_confirmation(plan):
-                if not confirm_plan(plan, request, names):
-                    return EXIT_FAILURE
-                shows_plan = False
-            request = replace(request, plan_digest=plan.digest)
-        elif not invocation.yes:
-            _refuse_if_dangerous(request)
+            if invocation.can_ask if plan.needs_consent else invocation.is_interactive:
+                if needs_confirmation(plan):
+                    if not confirm_plan(plan, request, status):
+                        return EXIT_FAILURE
+                    shows_plan = False
+                request = replace(request, plan_digest=plan.digest)
+            else:
+                # The server repeats this check, because the plan may become dangerous before it is executed.
+                request = replace(request, max_level=NAME_LEVEL)
+                if plan.needs_consent:
+                    refused = ActionResponse(accepted=False, plan=refuse_unless_confirmed(plan, request))
+                    return _report_refusal(invocation, refused, names)
         return await _execute(invocation, client, request, status, shows_plan=shows_plan, compat=compat)
 
     return invocation.call_api(run)
-
-
-def _refuse_if_dangerous(request: Action) -> None:
-    """Raise ControlError for an action that must not run without a confirmation or --yes."""
-    if request.verb in UNCONFIRMED_ERRORS:
-        raise ControlError(UNCONFIRMED_ERRORS[request.verb])
-    if request.ignore_arp:
-        raise ControlError("data-loss-unconfirmed")
 
 
 async def _execute(
@@ -281,26 +284,41 @@ async def _execute(
     """Execute a confirmed action, print its outcome and return the exit code."""
     response = await client.execute_action(request)
     plan = response.plan
-    refusal = plan.refusal or (plan.unchanged if compat else None)
+    if plan.refusal is not None or (compat and plan.unchanged is not None):
+        return _report_refusal(invocation, response, status.display_names)
+    if request.undo_id:
+        forget_last_command()
+    undo_hint = offer_undo(invocation, plan.command, plan.undo_id, status.cluster)  # the wait may be interrupted
+    if plan.changed and shows_plan:
+        _print_plan(plan, status.display_names)
     result = None
-    undo_hint = []
-    if refusal is None:
-        if request.undo_id:
-            forget_last_command()
-        undo_hint = offer_undo(invocation, plan.command, plan.undo_id, status.cluster)  # the wait may be interrupted
-        if plan.changed and shows_plan:
-            _print_plan(plan, status.display_names)
-        if invocation.wait:
-            timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
-            result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
+    if invocation.wait:
+        timeout_s = invocation.timeout_s or DEFAULT_TIMEOUT_S
+        result = await _wait(client, response.command_id, timeout_s, is_quiet=compat or invocation.json)
     if invocation.json:
-        print_json({"changed": plan.changed, **msgspec.to_builtins(response), "result": result})
-    elif refusal is not None:
-        print_notice(format_message("show-refused", text=refusal.text))
+        _print_response(response, result, {})
     else:
         print_lines([*_format_outcome(plan, result), *undo_hint])
-    has_failed = result is not None and not (result.done and result.ok)
-    return EXIT_FAILURE if refusal is not None or has_failed else EXIT_OK
+    return EXIT_OK if result is None or (result.done and result.ok) else EXIT_FAILURE
+
+
+def _report_refusal(invocation: Invocation, response: ActionResponse, display_names: Mapping[str, str]) -> int:
+    """Print why an action has not run. If it lacks consent, that includes what it would have done."""
+    plan = response.plan
+    refusal = plan.refusal or plan.unchanged
+    assert refusal is not None, "an action that changes something has run"
+    if invocation.json:
+        _print_response(response, None, {"error": refusal} if refusal.code == "consent-required" else {})
+        return EXIT_FAILURE
+    lines = []
+    if refusal.code == "consent-required":
+        lines = render.format_plan(replace(plan, refusal=None), render.Colorizer(sys.stderr), display_names)
+    print_notice("\n".join([*lines, format_message("show-refused", text=refusal.text)]))
+    return EXIT_FAILURE
+
+
+def _print_response(response: ActionResponse, result: SettleResult | None, extra: Mapping[str, object]) -> None:
+    print_json({"changed": response.plan.changed, **msgspec.to_builtins(response), "result": result, **extra})
 
 
 def needs_confirmation(plan: ActionPlan) -> bool:
@@ -308,15 +326,15 @@ def needs_confirmation(plan: ActionPlan) -> bool:
     return plan.changed and (plan.level >= 2 or any(effect.kind in ("stop", "move") for effect in plan.effects))
 
 
-def confirm_plan(plan: ActionPlan, action: Action, display_names: Mapping[str, str]) -> bool:
-    """Show the plan and return whether the user confirms it. From level 3, that takes the group's or node's name."""
-    _print_plan(plan, display_names)
-    if plan.level < 3:
+def confirm_plan(plan: ActionPlan, action: Action, status: ClusterStatus) -> bool:
+    """Show the plan and return whether the user confirms it. From level 3, that takes the name of its subject."""
+    _print_plan(plan, status.display_names)
+    if plan.level < NAME_LEVEL:
         is_confirmed = ask_yes_no(format_message("action-confirm"))
     else:
-        subject = action.group or action.node or plan.stopped_group
-        name = subject if subject == action.node else display_names.get(subject, subject)
-        is_confirmed = ask(format_message("action-type-name", name=name)) in {name, subject} - {""}
+        subject = action.group or action.node or plan.stopped_group or status.cluster or status.node
+        name = subject if subject == action.node else status.display_names.get(subject, subject)
+        is_confirmed = ask_name(name, subject)
     if not is_confirmed:
         print_notice(format_message("action-no-changes"))
     return is_confirmed

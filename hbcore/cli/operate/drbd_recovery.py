@@ -26,7 +26,7 @@ def promote(invocation: Invocation, group: str) -> int:
 @job_options
 def recover(invocation: Invocation, group: str, discard: str | None) -> int:
     if discard is not None:
-        return run_change(invocation, RecoverSplitBrain(group=group, discard=discard), confirm_name=discard)
+        return run_change(invocation, RecoverSplitBrain(group=group, discard=discard))
     comparison = run_query(invocation, CompareCopies(group=group))
     if invocation.json:
         print_json(comparison)

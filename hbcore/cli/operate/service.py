@@ -24,7 +24,7 @@ from hbcore.cli.output import EXIT_OK
 def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
     invocation = bypass_socket(invocation)
     request = StartDaemon(enable=enable)
-    unasked = dataclasses.replace(invocation, yes=True)  # a start interrupts nothing, unless it gets a node fenced
+    unasked = dataclasses.replace(invocation, is_routine=True)  # a start interrupts nothing
     if not all_nodes:
         return run_change(unasked, request)
     with _open_all_nodes(invocation) as nodes:
@@ -44,7 +44,7 @@ def start(invocation: Invocation, all_nodes: bool, enable: bool) -> int:
 )
 @confirmation_options
 def stop(invocation: Invocation, all_nodes: bool, force: bool, timeout: float) -> int:
-    invocation = dataclasses.replace(bypass_socket(invocation), yes=invocation.yes or force)
+    invocation = dataclasses.replace(bypass_socket(invocation), is_routine=force)
     request = StopDaemon(force=force, timeout=timeout)
     if not all_nodes:
         return run_change(invocation, request)
@@ -76,4 +76,4 @@ def reload(invocation: Invocation, by_systemd: bool) -> int:
     if by_systemd:
         service.handle_unit_stop()
         return EXIT_OK
-    return run_change(dataclasses.replace(invocation, yes=True), ReloadDaemon())  # interrupts nothing, so do not ask
+    return run_change(dataclasses.replace(invocation, is_routine=True), ReloadDaemon())  # it interrupts nothing

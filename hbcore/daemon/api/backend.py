@@ -22,7 +22,7 @@ from hbcore.api.analysis.cluster_view import merge_statuses
 from hbcore.api.analysis.outages import add_measured_downtime
 from hbcore.api.command_support import HBCORED, check_verb, list_verbs
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.plan_digest import add_digest, refuse_if_different
+from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -53,6 +53,7 @@ from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.reasons import group_message_args
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.monitors.migration import MigrationMonitor
+from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import config_forecast, planner
 from hbcore.engine.operator.repetition import Repetition, find_repetition
@@ -65,9 +66,9 @@ from hbcore.messages.coded_text import add_remedy, coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_duration
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
+from hbcore.model.commands import CONSENT_LEVEL, PREVIEW_ONLY, Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.effects import LogEvent
-from hbcore.model.override import Procedure
+from hbcore.model.override import CleanupOverride, Procedure
 
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -80,6 +81,7 @@ NODE_LOSS_VERBS = (CommandVerb.IF_OFF, CommandVerb.FENCE)
 ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
 # These may take a group from its node, so their undo must know whether its failback was suspended there.
 DISPLACING_VERBS = (CommandVerb.STANDBY, CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.STOP)
+CLEARING_VERBS = (CommandVerb.CLEANUP, CommandVerb.START)  # these may clear a group's failures, and their alarms
 FAILBACK_VERBS = (CommandVerb.ONLINE, CommandVerb.UNPIN)  # these give groups a node to fail back to
 
 
@@ -220,7 +222,8 @@ class DaemonBackend:
         if action.verb in (*DISPLACING_VERBS, *FAILBACK_VERBS):
             held = await self._fetch_held_groups(is_failback_new=action.verb in FAILBACK_VERBS)
         disk_alarms = await self._fetch_disk_alarms() if action.verb in DISPLACING_VERBS else []
-        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held)
+        strays = await self._fetch_groups_with_stray_copies() if action.verb in CLEARING_VERBS else set()
+        plan, api_plan = self._make_plan(action, await self._fetch_peer_failures(action), held, strays)
         starts = plan.expected if isinstance(plan, CommandPlan) else ()
         warnings = [
             Message(code=alarm.code, text=alarm.text, text_ref=alarm.text_ref)
@@ -238,6 +241,14 @@ class DaemonBackend:
         suspects = {node.name for node in status.nodes if any(alarm.severity == "critical" for alarm in node.alarms)}
         statuses = [status, *(peer.status for peer in await self._peers.fetch_statuses(suspects))]
         return [alarm for item in statuses for alarm in item.alarms if alarm.code == "alarm-disk-in-use"]
+
+    async def _fetch_groups_with_stray_copies(self) -> set[str]:
+        """Return the groups for which this node, or a peer that reports any alarm, has the alarm of a stray copy."""
+        status = self._build_status()
+        live = self._engine.state.live_peers(clock.now_ns())
+        peers = await self._peers.fetch_statuses({node.name for node in status.nodes if node.alarms} & live)
+        statuses = [status, *(peer.status for peer in peers)]
+        return {alarm.subject for item in statuses for alarm in item.alarms if alarm.code == "alarm-stray-copy"}
 
     async def _fetch_held_groups(self, *, is_failback_new: bool) -> set[str]:
         """Return the groups whose automatic failback a peer has suspended. Only a possible holder is asked.
@@ -270,11 +281,11 @@ class DaemonBackend:
         return {peer.status.node: _needs_cleanup(peer.status, command.group) for peer in peers}
 
     def _make_plan(
-        self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = ()
+        self, action: Action, peer_failures: Mapping[str, bool], held: Collection[str] = (), strays: Container[str] = ()
     ) -> tuple[CommandPlan | Repetition | None, ActionPlan]:
         """Return the engine's plan and its API form. The former is None if there is nothing to run or wait for."""
         if action.verb == ACKNOWLEDGE:
-            return None, self._make_empty_plan(action, level=1)
+            return None, self._plan_acknowledgment(action)
         command = self._to_command(action)
         if isinstance(command, Message):
             return None, replace(self._make_empty_plan(action), refusal=command)
@@ -282,11 +293,22 @@ class DaemonBackend:
         now_ns = clock.now_ns()
         plan = planner.pin_in_place(state, self._engine.plan(now_ns, command, held), now_ns)
         plan = planner.revise_cleanup(plan, peer_failures)
+        if command.group in strays and plan.list_subjects(CleanupOverride):
+            warning = ("cleanup-ends-alarm", (("group", command.group),))
+            plan = replace(plan, warnings=(*plan.warnings, warning), level=CONSENT_LEVEL)
         if (repetition := find_repetition(state, plan, now_ns)) is not None:
             explanation = self._make_message(repetition.code, repetition.args)
             return repetition, replace(self._make_empty_plan(action), unchanged=explanation)
         preview_only = plan.refused or command.verb in PREVIEW_ONLY
         return None if preview_only else plan, self._to_api_plan(action, plan, held)
+
+    def _plan_acknowledgment(self, action: Action) -> ActionPlan:
+        """Plan an acknowledgment. That of a past split brain ends its alarm, which nothing would raise again."""
+        code, _, group = action.alarm.partition(" ")
+        if code != SPLIT_BRAIN_CODE:
+            return self._make_empty_plan(action, level=1)
+        warning = self._make_message("hazard-end-alarm", [("group", group)])
+        return add_digest(replace(self._make_empty_plan(action, level=CONSENT_LEVEL), warnings=[warning]))
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """Plan an action and submit it to the engine, unless it is refused, stale or only a preview.
@@ -294,6 +316,9 @@ class DaemonBackend:
         This method must not await between planning and submission, so that the state cannot change.
         """
         if action.verb == ACKNOWLEDGE and action.alarm:
+            api_plan = refuse_unless_confirmed(self._plan_acknowledgment(action), action)
+            if api_plan.refusal is not None:
+                return ActionResponse(accepted=False, plan=api_plan)
             alarm_texts = {f"{alarm.code} {alarm.subject}": alarm.coded for alarm in self._build_status().all_alarms}
             subject = (("subject", action.alarm.partition(" ")[2]),)
             text = alarm_texts.get(action.alarm) or self._make_message("alarm-conflicting-states", subject).coded
@@ -301,7 +326,7 @@ class DaemonBackend:
             self._event_log.write(
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
             )
-            return ActionResponse(accepted=True, plan=self._make_empty_plan(action, level=1))
+            return ActionResponse(accepted=True, plan=api_plan)
         plan, api_plan = await self._plan(action)
         if plan is None:
             refusal = api_plan.refusal or make_message("preview-only")
@@ -312,7 +337,7 @@ class DaemonBackend:
             if len(self._repetitions) > planner.MAX_PENDING_COMMANDS:
                 del self._repetitions[min(self._repetitions)]
             return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
-        api_plan = refuse_if_different(api_plan, action)
+        api_plan = refuse_unless_confirmed(api_plan, action)
         if api_plan.refusal is not None:
             return ActionResponse(accepted=False, plan=api_plan)
         self._last_ticket += 1

@@ -54,7 +54,9 @@ from hbcore.engine.policy.target_placement import (
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import STOPPED_STATES, EngineState, definition_differs
 from hbcore.model.commands import (
+    CONSENT_LEVEL,
     MAINTENANCE_VERBS,
+    PREVIEW_ONLY,
     Command,
     CommandPlan,
     CommandVerb,
@@ -85,6 +87,7 @@ from hbcore.model.undo import Setting, SettingKind, Settings, StateChange, find_
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that heartbeats omit
+FENCE_FIRST = "plan-fence-first"  # a step that the cluster takes because of the command
 NOTHING_TO_CLEAN = "nothing-to-clean"
 CLUSTER_VERBS = (*MAINTENANCE_VERBS, CommandVerb.UNDO)  # without a node or group, these concern the whole cluster
 # The approval of a failover lifts these blockers, or leads to their end.
@@ -124,9 +127,12 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
     try:
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
-        return _add_consequences(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
+        plan = _add_consequences(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
+    # Whatever its verb, a command that gets a node fenced is as dangerous as `hbctl node fence`.
+    is_fencing = any(step.code == FENCE_FIRST for step in plan.steps)
+    return replace(plan, level=CONSENT_LEVEL) if is_fencing and command.verb not in PREVIEW_ONLY else plan
 
 
 def _require_quorum(state: EngineState, now_ns: int) -> None:
@@ -196,7 +202,7 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
 
 
 def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
-    """Reset the group's failures and failback limit, and stop waiting for a node that was removed from the cluster.
+    """Reset the group's failures and failback limit. With `confirms_stop`, also stop waiting for a removed node.
 
     A group that is blocked by a failed stop is probed again.
     """
@@ -204,7 +210,8 @@ def _clear_failures(group: Group, now_ns: int, *, confirms_stop: bool) -> None:
         group.ownership.revoke_confirmation()
     group.failback.reset()
     group.hooks.failed = ()
-    group.election.unlisted_node = ""
+    if confirms_stop:
+        group.election.unlisted_node = ""
     group.lifecycle.clear_failures(now_ns, confirms_stop=confirms_stop)
 
 
@@ -944,7 +951,7 @@ def _forecast_fencing(state: EngineState, group: Group, owner: str, now_ns: int)
         return
     peer = state.peers[owner]
     if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
-        yield PlanStep("mode", owner, owner, code="plan-fence-first", args=(("node", owner),))
+        yield PlanStep("mode", owner, owner, code=FENCE_FIRST, args=(("node", owner),))
 
 
 def _has_failed_locally(group: Group) -> bool:
@@ -1024,7 +1031,9 @@ def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> Co
     return CommandPlan(command, steps, overrides=(request,), expected=tuple((item.subject, item.to) for item in steps))
 
 
-def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+def _plan_failure_reset(
+    state: EngineState, command: Command, now_ns: int, *, confirms_stop: bool = False
+) -> CommandPlan:
     """Plan resetting the group's failures and failback damping, including the start or failback that follows."""
     group = _require_group(state, command)
     steps = []
@@ -1039,20 +1048,11 @@ def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> Co
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-resumed"))
     elif group.is_owner and group.failback.unplanned and group.failback.count_recent(state.unix_s(now_ns)):
         steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-wait-reset"))
-    if group.election.unlisted_node:
-        steps.append(
-            PlanStep(
-                "override",
-                group.name,
-                state.node_name,
-                "",
-                -1,
-                "plan-confirm-removed-node",
-                (("node", group.election.unlisted_node),),
-            )
-        )
+    if group.election.unlisted_node and confirms_stop:
+        args = (("node", group.election.unlisted_node),)
+        steps.append(PlanStep("override", group.name, state.node_name, code="plan-confirm-removed-node", args=args))
     preferred_node = state.failback_node(group)
-    overrides = (CleanupOverride(group.name),)
+    overrides = (CleanupOverride(group.name, confirms_stop=confirms_stop),)
     targets = _forecast_writes(state, command, now_ns, *overrides)
     failback_step = None
     if steps:
@@ -1079,14 +1079,19 @@ def _plan_failure_reset(state: EngineState, command: Command, now_ns: int) -> Co
 
 
 def _plan_cleanup(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan `group cleanup`. For a blocked exclusive group, it is the operator's word that the resources are stopped."""
-    plan = _plan_failure_reset(state, command, now_ns)
+    """Plan `group cleanup`.
+
+    For an exclusive group that is blocked, or waits for a removed node, it is the operator's word that the resources
+    are stopped. `group start` clears failures too, but never gives that word.
+    """
     group = _require_group(state, command)
-    blocked = state.blocked_nodes(group)
-    if not blocked or not group.exclusive:
-        return plan
-    warning = ("cleanup-confirms-stop", (("group", group.name), ("nodes", abbreviate_names(blocked))))
-    return replace(plan, warnings=(warning,), level=3, overrides=(CleanupOverride(group.name, confirms_stop=True),))
+    blocked = state.blocked_nodes(group) if group.exclusive else []
+    confirms_stop = bool(blocked or group.election.unlisted_node)
+    plan = _plan_failure_reset(state, command, now_ns, confirms_stop=confirms_stop)
+    if blocked:
+        args = (("group", group.name), ("nodes", abbreviate_names(blocked)))
+        plan = replace(plan, warnings=(("cleanup-confirms-stop", args),))
+    return replace(plan, level=CONSENT_LEVEL) if confirms_stop else plan
 
 
 def _build_peer_cleanup_step(group: str, node: str) -> PlanStep:
@@ -1149,7 +1154,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
             elif blocker != Blocker.REPLICA_PEER_UNFENCED:
                 steps.append(PlanStep("blocked", name, node, code=blocker))
         overrides.append(OffOverride(command.node, incarnation, OffProof.OPERATOR))
-        return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides))
+        return CommandPlan(command, tuple(steps), tuple(warnings), level=CONSENT_LEVEL, overrides=tuple(overrides))
     steps += _forecast_lone_starts(state, now_ns)
     warnings += _warn_of_missed_changes(state)
     expected = [(step.subject, step.node) for step in steps if step.kind == "start"]
@@ -1160,7 +1165,12 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     ]
     warnings += [("fence-host-responds", (("node", command.node), ("group", group.name))) for group in waiting_groups]
     return CommandPlan(
-        command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=tuple(expected)
+        command,
+        tuple(steps),
+        tuple(warnings),
+        level=CONSENT_LEVEL,
+        overrides=tuple(overrides),
+        expected=tuple(expected),
     )
 
 
@@ -1282,7 +1292,7 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     if state.has_started_alone:  # no group is known to run on the peer, so the forecast has none
         steps += _forecast_lone_starts(state, now_ns)
     warnings = (*forecast.warnings, *_warn_of_missed_changes(state))
-    return replace(forecast, steps=tuple(steps), warnings=warnings, level=4, expected=expected)
+    return replace(forecast, steps=tuple(steps), warnings=warnings, level=CONSENT_LEVEL, expected=expected)
 
 
 def _describe_fence_effect(state: EngineState, node: str) -> str:
@@ -1330,7 +1340,9 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     overrides: list[Override] = [Tombstone.of(OffOverride, name) for name in stale]
     overrides.append(ForcedQuorumOverride(node, state.membership.incarnation))
     expected = tuple((step.subject, node) for step in steps if step.kind == "start")
-    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
+    return CommandPlan(
+        command, tuple(steps), tuple(warnings), level=CONSENT_LEVEL, overrides=tuple(overrides), expected=expected
+    )
 
 
 def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -1362,12 +1374,12 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         and other in state.config.fenceable_nodes
         and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
     ):
-        steps.insert(0, PlanStep("mode", other, other, code="plan-fence-first", args=(("node", other),)))
+        steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
     plan = CommandPlan(
         command,
         tuple(steps),
         ((loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)),
-        level=4,
+        level=CONSENT_LEVEL,
         expected=((group.name, node),),
     )
     return _add_homes(state, plan, dict(plan.expected))

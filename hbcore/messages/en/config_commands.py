@@ -229,7 +229,6 @@ MESSAGES: dict[str, str] = {
     "have hbcored and its groups stopped: {nodes}.",
     "local-assumes-members": "This changes the node list without asking the other nodes. Each one that does not have "
     "these files yet must be off, or have hbcored and its groups stopped.",
-    "local-confirm": "Have you verified that? [y/N]",
     "local-unconfirmed": "Nothing was written. {assumption} Verify that, and repeat the command with --others-stopped.",
     "local-server-running": "Nothing was written: hbcored is running on {node}, so resources cannot be changed with "
     "--local. Omit that option, or run `hbctl cluster stop` there. Without a tunnel, copy the edited files to all "

@@ -181,7 +181,6 @@ MESSAGES: dict[str, str] = {
     "promote-may-lose-writes": "if {other} acknowledged writes after replication stopped, they will be missing",
     "promote-may-split": "if the copies differ when {other} returns, DRBD reports a split brain, and one of them has "
     "to be discarded",
-    "data-loss-unconfirmed": "this command can lose data and needs confirmation: run it in a terminal, or add --yes",
     "restart-unconfirmed": "this change restarts running resources and needs confirmation: run it in a terminal, or "
     "add --yes",
     "help-drbd-group": "the full name of the group",

@@ -124,8 +124,8 @@ MESSAGES: dict[str, str] = {
     # Manual pages: the text around the sections that are generated from the parser and the tables
     "man-hbctl": "hbctl shows and manages a high-availability cluster of hbcored(8) nodes, interactively or from "
     "scripts.\n\nIn a terminal, a disruptive command shows its plan and asks for confirmation; without a terminal, "
-    "the command itself counts as confirmation. Root has full access, and members of the group haclient can operate "
-    "the cluster.",
+    "it runs at once. One that can power off a node or put data at risk needs a typed name or --yes. Root has full "
+    "access, and members of the group haclient can operate the cluster.",
     "man-exits": "0 success; 1 refused or failed; 2 usage error; 3 daemon not responding; 4 permission denied; 130 "
     "interrupted.",
     "man-environment": "HBCORE_RUNTIME: directory of the control socket (default /run/hbcore). HBCORE_CONFIG: "

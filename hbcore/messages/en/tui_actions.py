@@ -7,6 +7,7 @@ from hbcore.messages.plural import Plural
 MESSAGES: dict[str, str] = {
     # The confirmation dialog
     "tui-confirm-title": "{title}?",
+    "tui-title-acknowledge": "End the alarm for {group}",
     "tui-title-maintenance-on": "Start maintenance of {subject}",
     "tui-title-maintenance-off": "End maintenance of {subject}",
     "tui-whole-cluster": "the cluster",

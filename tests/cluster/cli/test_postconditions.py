@@ -81,7 +81,7 @@ def test_move_must_start_the_group_and_repeated_commands_change_nothing(c: Clust
 @pytest.mark.slow
 def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) -> None:
     c.power_off("node1")
-    until(lambda: c.hbctl("node2", "fence", "confirm", "node1").code == 0)
+    until(lambda: c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0)
     assert runs_database(c, "node2")
     assert c.hbctl("node2", "system", "reload").code == 0
     until(lambda: "declared-off" in [reason["code"] for reason in c.status("node2")["nodes"][0]["reasons"]], 15)

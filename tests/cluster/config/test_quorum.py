@@ -45,7 +45,7 @@ def test_majority_accepts_a_change_and_minority_refuses_it() -> None:
         start(c, NODES[:3])
         power_off(c, "node3")
         assert_refused(c, "change-node-unreachable", "add", ADDRESS)
-        until(lambda: c.hbctl("node1", "fence", "confirm", "node3").code == 0)
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node3", "--yes").code == 0)
         assert c.hbctl("node1", "group", "add", ADDRESS).code == 0
         power_off(c, "node2")
         assert_refused(c, "change-no-quorum", "remove", ADDRESS)
@@ -56,5 +56,5 @@ def test_one_of_two_nodes_accepts_a_change_once_its_peer_is_confirmed_off() -> N
         start(c, NODES[:2])
         power_off(c, "node2")
         assert_refused(c, "change-peer-unknown", "add", ADDRESS)
-        until(lambda: c.hbctl("node1", "fence", "confirm", "node2").code == 0)
+        until(lambda: c.hbctl("node1", "fence", "confirm", "node2", "--yes").code == 0)
         assert c.hbctl("node1", "group", "add", ADDRESS).code == 0

@@ -336,13 +336,13 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     c.hbctl("node1", "group", "add", BROKEN_FENCE_AGENT, "--name", "deaf", "--yes")
     if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0
-    result = c.hbctl("node1", "fence", "confirm", "node2")
+    result = c.hbctl("node1", "fence", "confirm", "node2", "--yes")
     assert result.code and "not waiting for node2" in result.err, result
     c.power_off("node2")
     until(lambda: "hbctl fence confirm" in c.hbctl("node1", "status").out, interval=0.3)
     time.sleep(3)
     assert website_owner(c) == "node2"  # Pacemaker does not know yet that node2 is off
-    result = c.hbctl("node1", "fence", "confirm", "node2", "--no-wait")
+    result = c.hbctl("node1", "fence", "confirm", "node2", "--no-wait", "--yes")
     assert result.code == 0, result
     until(lambda: website_owner(c) in ("node1", "node3"), START_TIMEOUT_S, 0.3)
     assert c.hbctl("node1", "group", "remove", "deaf", "--yes").code == 0

@@ -31,7 +31,7 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         takeover = c.hbctl("node2", "takeover", "--json")
         assert (takeover.code, json.loads(takeover.out)["plan"]["refusal"]["code"]) == (1, "command-no-quorum")
         unconfirmed = c.hbctl("node2", "cluster", "force-quorum", "--json")
-        assert (unconfirmed.code, json.loads(unconfirmed.out)["error"]["code"]) == (1, "force-unconfirmed")
+        assert (unconfirmed.code, json.loads(unconfirmed.out)["error"]["code"]) == (1, "consent-required")
 
         forced = c.hbctl("node2", "cluster", "force-quorum", "--yes", "--wait")
         assert forced.code == 0, forced
@@ -39,9 +39,9 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         assert severities(c)["alarm-forced-quorum"] == "warning"
         assert "alarm-no-majority" not in severities(c)
 
-        assert c.hbctl("node2", "fence", "confirm", "node3").code == 0
+        assert c.hbctl("node2", "fence", "confirm", "node3", "--yes").code == 0
         assert c.hbctl("node2", "node", "remove", "node3", "--yes").code == 1, "node1 may be running"
-        assert c.hbctl("node2", "fence", "confirm", "node1").code == 0
+        assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0
         assert "node-confirm-again" in change_membership(c, "node2", "remove", "node3", "--json")
         assert c.status("node2")["quorum"]["mode"] == "two-node"
         assert "alarm-forced-quorum" not in severities(c)

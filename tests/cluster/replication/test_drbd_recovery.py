@@ -84,7 +84,7 @@ def assert_both_copies_have(c: DrbdCluster, text: str) -> None:
 def test_hbctl_promotes_the_stale_node_and_discards_the_old_primary(c: DrbdCluster) -> None:
     boot_stale_node_alone(c, "node1", "node2")
     assert find_error(c, "node2", "group", "start", GROUP) == "start-no-replica"
-    assert find_error(c, "node2", "drbd", "promote", GROUP) == "data-loss-unconfirmed"
+    assert find_error(c, "node2", "drbd", "promote", GROUP) == "consent-required"
     code, cleanup = run_json(c, "node2", "group", "cleanup", GROUP)
     assert (code, cleanup["result"]["messages"][0]["code"]) == (1, "why-replica-unverified")
     assert find_error(c, "node2", "drbd", "recover", GROUP, "--discard", "node1", "--yes") == "recover-unreachable"
@@ -103,7 +103,7 @@ def test_hbctl_promotes_the_stale_node_and_discards_the_old_primary(c: DrbdClust
     _, preview = run_json(c, "node2", *recover, "node1", "--dry-run")
     assert (preview["discarded"]["node"], preview["kept"]["node"]) == NODES
     assert find_error(c, "node1", *recover, "node2", "--yes") == "recover-runs-group"
-    assert find_error(c, "node2", *recover, "node1") == "data-loss-unconfirmed"
+    assert find_error(c, "node2", *recover, "node1") == "consent-required"
 
     # After a failed attempt, an ordinary connection must not discard anything.
     c.set_replication_link(up=False)

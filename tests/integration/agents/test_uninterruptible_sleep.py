@@ -191,7 +191,7 @@ def test_group_does_not_move_until_its_hung_stop_exits(tmp_path: Path, disk: Pat
             output = cluster.hbctl("node1", "resource", "logs", "httpd", "--operation", "stop").out
             assert "unknown" in output
             assert "hangs in the kernel" in cluster.hbctl("node1", "status").out
-            assert cluster.hbctl("node1", "resource", "cleanup", "httpd", "--no-wait").code == 0
+            assert cluster.hbctl("node1", "resource", "cleanup", "httpd", "--no-wait", "--yes").code == 0
             for _ in range(20):
                 time.sleep(0.1)
                 assert group_status(cluster, "node1")["state"] not in ("stopped", "started")

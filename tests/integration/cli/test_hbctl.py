@@ -94,7 +94,7 @@ def test_status_imports_no_slow_modules(served: ServerThread) -> None:
         (["group", "move", "vip", "--for", "2h"], {"verb": "group-move", "duration_s": 7200}),
         (["resource", "cleanup", "httpd"], {"verb": "cleanup", "group": "vip", "resource": "httpd", "node": None}),
         (["resource", "cleanup", "ht", "--group", "v"], {"verb": "cleanup", "group": "vip", "resource": "httpd"}),
-        (["fence", "confirm", "node2"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
+        (["fence", "confirm", "node2", "--yes"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
     ],
 )
 def test_command_line_maps_to_its_action(served: ServerThread, words: list[str], want: dict[str, Any]) -> None:
@@ -133,7 +133,7 @@ def test_equivalent_command_sends_the_same_action(served: ServerThread, action: 
 
 def test_stale_promotion_needs_yes_without_a_terminal(served: ServerThread) -> None:
     result = served.hbctl("drbd", "promote", "vip", "--json", stdin="vip\n")
-    assert json.loads(result.stdout)["error"]["code"] == "data-loss-unconfirmed"
+    assert json.loads(result.stdout)["error"]["code"] == "consent-required"
     assert (result.returncode, served.cluster.actions) == (1, [])
 
 

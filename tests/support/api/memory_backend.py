@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.plan_digest import add_digest, refuse_if_different
+from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -51,7 +51,15 @@ from hbcore.api.schema.status import (
 )
 from hbcore.daemon.api.backend import ABILITIES
 
-LEVEL_BY_VERB = {"online": 1, "group-unpin": 1, "group-start": 1, "group-stop": 3, "fence": 4}
+LEVEL_BY_VERB = {
+    "force-quorum": 4,
+    "drbd-promote": 4,
+    "online": 1,
+    "group-unpin": 1,
+    "group-start": 1,
+    "group-stop": 3,
+    "fence": 4,
+}
 
 
 def sample_status(owner: str = "node1.xiaofei.com") -> ClusterStatus:
@@ -193,7 +201,7 @@ class FakeBackend:
             unchanged=self.unchanged,
             undo_id="aXYZ" if action.verb == "standby" else "",
         )
-        return refuse_if_different(add_digest(plan), action)
+        return refuse_unless_confirmed(add_digest(plan), action)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)

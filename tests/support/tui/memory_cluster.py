@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from hbcore.api.action_commands import format_action
-from hbcore.api.plan_digest import add_digest, refuse_if_different
+from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import (
     Action,
     ActionPlan,
@@ -242,7 +242,7 @@ class FakeCluster:
             level=LEVEL_BY_VERB.get(action.verb, 2),
             undo_id=f"a{len(self.actions)}" if action.verb in UNDOABLE_VERBS else "",
         )
-        return refuse_if_different(add_digest(plan), action)
+        return refuse_unless_confirmed(add_digest(plan), action)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.plan_digest import add_digest, refuse_if_different
+from hbcore.api.plan_digest import add_digest, refuse_unless_confirmed
 from hbcore.api.schema.actions import Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.base import Message
 
@@ -17,7 +17,7 @@ CONFIRMED = Action(verb="standby", plan_digest=add_digest(PLAN).digest)
 
 def test_new_estimate_and_repeated_failure_are_the_same_plan() -> None:
     effects = [replace(MOVE, outage_ms=5.0), replace(BLOCKED, message=Message(code="failed", text="at 10:01"))]
-    assert refuse_if_different(add_digest(replace(PLAN, effects=effects)), CONFIRMED).refusal is None
+    assert refuse_unless_confirmed(add_digest(replace(PLAN, effects=effects)), CONFIRMED).refusal is None
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_new_estimate_and_repeated_failure_are_the_same_plan() -> None:
     ],
 )
 def test_different_plan_is_refused(plan: ActionPlan) -> None:
-    assert refuse_if_different(plan, CONFIRMED).refusal is not None
+    assert refuse_unless_confirmed(plan, CONFIRMED).refusal is not None
 
 
 @pytest.mark.parametrize(("down", "node", "is_same"), [("web", "b", True), ("web", "c", False), ("db", "b", False)])

@@ -1,4 +1,4 @@
-"""A change that destroys data is applied only after a typed name or --yes."""
+"""A change with a hazard is applied only after a typed name or --yes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.errors import ControlError, make_message
-from hbcore.api.schema.changes import ApplyResult, DraftResult
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard
 from hbcore.cli.changes import review_plan
 from hbcore.cli.command import Invocation
 
@@ -22,6 +22,9 @@ from hbcore.cli.command import Invocation
         (Invocation(), "node2", False),
         (Invocation(json=True), "node1", False),
         (Invocation(), None, False),  # no terminal
+        (Invocation(is_routine=True), None, False),
+        (Invocation(is_routine=True), "node1", True),
+        (Invocation(others_stopped=True), None, False),
         (Invocation(yes=True), None, True),
         (Invocation(yes=True, dry_run=True), None, False),
     ],
@@ -38,6 +41,7 @@ def test_change_needs_the_name_or_yes(
         return results[-1]
 
     preview = DraftResult(command="", steps=[make_message("recover-step-resync", node="node2")])
+    hazard = Hazard(message=make_message("hazard-discard", node="node1"), name="node1")
     with contextlib.suppress(ControlError):
-        review_plan(invocation, ChangePlan(preview, apply), confirm_name="node1")
+        review_plan(invocation, ChangePlan(preview, apply).add_hazard(hazard))
     assert bool(results) == is_applied
