@@ -8,6 +8,7 @@ from pathlib import Path
 DEFAULT_RUNTIME_DIR = "/run/hbcore"
 LOCK_FILE = "hbcored.lock"  # in the runtime directory; see hbcore.host.process.instance_lock
 PACEMAKER_LOCK_FILE = "hbtui-pacemaker.lock"  # in the runtime directory; locked while that service runs
+LAB_MARKER = "/.hbcore-lab"  # exists on the nodes of hbcore.lab, which share the kernel of the real machine
 
 
 def get_config_dir() -> Path:

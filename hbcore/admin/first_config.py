@@ -37,6 +37,7 @@ class InitOptions(Struct, frozen=True):
         profile: The timing profile, or "" for the default.
         prefer: The node that the group prefers, or "" for the first.
         exclusive: The group's `exclusive`: "true", "false", or "" to let its resources decide.
+        pair_watchdog: The watchdog device for when the pair has fence devices, or "".
     """
 
     node: str
@@ -50,6 +51,7 @@ class InitOptions(Struct, frozen=True):
     profile: str = ""
     prefer: str = ""
     exclusive: str = ""
+    pair_watchdog: str = ""
 
 
 def parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
@@ -126,6 +128,8 @@ def render_files(options: InitOptions) -> dict[str, str]:
         settings += [*format_comment("file-yaml-profile", **timers), f"profile: {options.profile}"]
     if options.witnesses:
         settings += [*format_comment("file-yaml-witness"), f"witness: [{', '.join(options.witnesses)}]"]
+    if options.pair_watchdog:
+        settings += [*format_comment("file-yaml-pair-watchdog"), f"pair_watchdog: {options.pair_watchdog}"]
     if settings:
         files[HBCORE_YAML] = ["schema: 1", *settings]
     texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}

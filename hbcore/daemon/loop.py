@@ -77,6 +77,7 @@ from hbcore.host.storage import free_space, node_state
 from hbcore.host.storage.resource_records import RecordStore
 from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.host.timer_alignment import sleep_until_tick
+from hbcore.host.watchdog_setup import load_softdog
 from hbcore.ipc import protocol
 from hbcore.messages.coded_text import coded
 from hbcore.model import events
@@ -84,6 +85,7 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import Effect, LogEvent
 from hbcore.model.events import GroupsAbandoned, Tick
 from hbcore.model.heartbeat import AlarmFlag
+from hbcore.model.watchdog import derive_watchdog_policy
 
 if TYPE_CHECKING:
     from hbcore.daemon.drivers.drbd import DrbdDriver
@@ -390,6 +392,14 @@ class DaemonLoop:
     def _restart_config_monitors(self) -> None:
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
         self._tasks.restart("disks", self._watch_disks())
+        self._tasks.restart("softdog", self._provide_watchdog())
+
+    async def _provide_watchdog(self) -> None:
+        """Load softdog if the watchdog is missing. Pulse cannot, because it must never block."""
+        state = self._engine.state
+        device = derive_watchdog_policy(state.config).device
+        if device and not state.is_witness and await asyncio.to_thread(load_softdog, device):
+            self._event_log.write(LogEvent("softdog-loaded", (("device", device),), about=self._hello.node))
 
     def _name_groups(self) -> None:
         """Update the names in events and hooks. A removed group keeps its name until the next change."""

@@ -61,12 +61,12 @@ class SystemdNotifier:
         """Allow the current start or stop to take this much longer, even beyond the unit's timeout."""
         self._send(f"EXTEND_TIMEOUT_USEC={duration_ns // 1000}")
 
-    def notify_watchdog(self, now_ns: int) -> None:
-        """Send a watchdog keepalive if half of the watchdog timeout has passed since the last one.
+    def notify_watchdog(self, now_ns: int, *, force: bool = False) -> None:
+        """Send a watchdog keepalive if half of the watchdog timeout has passed since the last one, or with `force`.
 
         Call this frequently for as long as the process is healthy.
         """
-        if now_ns >= self._watchdog_due_ns:
+        if now_ns >= self._watchdog_due_ns or (force and self._watchdog_interval_ns):
             self._watchdog_due_ns = now_ns + self._watchdog_interval_ns
             self._send("WATCHDOG=1")
 

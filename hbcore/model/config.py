@@ -779,6 +779,7 @@ class ClusterConfig(Struct, frozen=True):
     version: ConfigVersion = ConfigVersion()  # not part of any digest
     trusts_arp: bool = True  # False if the network may answer ARP and NDP for a machine that is off
     overrides: tuple[Override, ...] = ()  # committed with the version (docs/decisions/0061); not part of any digest
+    pair_watchdog: str = ""  # path of a watchdog device that only a fenced pair uses; see `hbcore.model.watchdog`
 
     @property
     def storage_fenced_nodes(self) -> set[str]:
@@ -938,7 +939,7 @@ class ClusterConfig(Struct, frozen=True):
                 "watchdog": self.watchdog,
                 "alerts": [target.to for target in self.alerts],
                 "fencing": [(device.secrets, device.timeout_ns, device.reboot) for device in self.fencing],
-                **_omit_empty({"accepted-risks": self.accepted_risks}),
+                **_omit_empty({"accepted-risks": self.accepted_risks, "pair-watchdog": self.pair_watchdog}),
             }
         )
 

@@ -18,7 +18,7 @@ from hbcore.model.config import MS, SECOND, Timing
 
 MAX_DEADTIME_MS = 3_600_000  # upper limit for the deadtime that a peer advertises
 DAEMON_GRACE_NS = 5000 * MS  # how long pulse reports a dead or hung daemon as alive (safety.md 7)
-WATCHDOG_NS = 10 * SECOND  # the watchdog reboots the machine this long after it was last fed
+WATCHDOG_NS = 10 * SECOND  # a watchdog that other nodes rely on reboots the machine this long after it was last fed
 # The kernel feeds the watchdog once more when pulse dies, which may be just before the reset (watchdog_release() in
 # drivers/watchdog/watchdog_dev.c). Two more seconds cover the kernel's rounding and clock drift.
 WATCHDOG_RESET_NS = 2 * WATCHDOG_NS + 2 * SECOND

@@ -54,6 +54,7 @@ from hbcore.model.keys import INCOMPATIBLE_CODE, Keyring
 from hbcore.model.renewal import RenewalResult
 from hbcore.model.tcp_flows import FlowPage
 from hbcore.model.timing import NO_TIMERS
+from hbcore.model.watchdog import derive_watchdog_policy
 from hbcore.pulse.counters import PulseCounters
 from hbcore.pulse.flow_relay import FlowRelay
 from hbcore.pulse.guard_renewal import GuardRenewer
@@ -168,7 +169,7 @@ class PulseLoop:
             successor=settings.generation > 0 or handover is not None,
             silent=handover is not None and handover.service_restart,
         )
-        self._watchdog = Watchdog(config.watchdog)
+        self._watchdog = Watchdog(derive_watchdog_policy(config))
         self._watchdog_error = ""  # as last reported to the daemon
         self._coalesce_ns = 0  # if not 0, delay the next read until the clock reaches a multiple of this
         self._steady_coalesce_ns = 0  # with few peers, waiting for a batch adds more wakeups than it saves
@@ -242,10 +243,7 @@ class PulseLoop:
             self._handle_signals(now)
         self._execute(self._core.on_timer(now))
         self._supervise_daemon(now)
-        if self._core.daemon.disarm_watchdog:
-            self._watchdog.suspend()
-        elif self._exit_status is None and self._core.can_feed_watchdog(now):
-            self._watchdog.feed(now)
+        self._tend_watchdog(now)
         if self._daemon.pipe is not None and self._watchdog_error != self._watchdog.error:
             self._watchdog_error = self._watchdog.error
             self._daemon.pipe.send(WatchdogStatus(self._watchdog_error))
@@ -254,7 +252,18 @@ class PulseLoop:
             if self._daemon.pipe is not None:
                 self._daemon.pipe.send(self._counters.build_report(self._links, self._realtime_error, self._core, now))
             if self._daemon_ready and now - self._daemon_seen_ns < HANG_TIMEOUT_NS:
-                self._service_manager.notify_watchdog(now)
+                # The kernel feeds the watchdog when pulse is killed. If systemd did that in the middle of a hang, it
+                # would postpone the reset, so its own timeout must run from the start of the hang too.
+                ends_hangs = not self._watchdog.error and not self._watchdog.policy.is_relied_on
+                self._service_manager.notify_watchdog(now, force=ends_hangs)
+
+    def _tend_watchdog(self, now: int) -> None:
+        """Feed the watchdog, disarm it, or let it run out."""
+        policy = self._watchdog.policy
+        if self._core.daemon.disarm_watchdog:
+            self._watchdog.suspend()
+        elif self._exit_status is None and self._core.can_feed_watchdog(now, policy):
+            self._watchdog.feed(now)
 
     def _start_daemon(self, now: int) -> None:
         """Start a daemon, unless a hot restart has preloaded one, and send it the current state."""
@@ -398,6 +407,8 @@ class PulseLoop:
         timeout.
         """
         self._links.close()
+        if self._watchdog.policy.is_pair_watchdog:  # the successor may have no use for it, as with a third node
+            self._watchdog.suspend()
         self._watchdog.close_armed()
         placements, installed, removed = self._gates.export_state()
         state = self._core.export_state()
@@ -516,6 +527,8 @@ class PulseLoop:
                 case protocol.DaemonExiting(clean):
                     if clean:
                         self._watchdog.stop()
+                    elif not self._watchdog.policy.is_relied_on:  # a failed stop is for the peer to fence, or not
+                        self._watchdog.suspend()
                     self._send_goodbye()
                     self._finish(0 if clean else 1)
         if pipe.closed and self._exit_status is None:
@@ -531,6 +544,7 @@ class PulseLoop:
     def _set_config(self, config: ClusterConfig) -> None:
         """Keep the daemon's new configuration. It differs in nothing that heartbeats or leases depend on."""
         self._settings = replace(self._settings, config=config)
+        self._watchdog.set_policy(derive_watchdog_policy(config))
         # Resources of the previous configuration may still have to stop.
         self._shutdown_timeout_ns = max(self._shutdown_timeout_ns, compute_shutdown_timeout_ns(config))
         restart = self._hot_restart

@@ -289,7 +289,7 @@ def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.Monkey
 def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.MonkeyPatch) -> None:
     world = start(with_watchdog(PAIR))
     standby = world.machines[1]
-    monkeypatch.setattr(PulseCore, "can_feed_watchdog", lambda core, _: core is not standby.pulse_core)
+    monkeypatch.setattr(PulseCore, "can_feed_watchdog", lambda core, *_: core is not standby.pulse_core)
     standby.kill_daemon()
     assert run(world, 11) == {"F"}
 

@@ -146,6 +146,12 @@ def _render_top_level_table(config: ClusterConfig) -> str:
             "needs a majority, or power fencing for both nodes of a pair, which then fences for every group",
         ),
         "fencing": ("mapping", NO_DEFAULT, "The [fence devices](#fencing) of each node"),
+        "pair_watchdog": (
+            "`/dev/watchdog`, `/dev/watchdogN`, `off`",
+            NO_DEFAULT,
+            "The [watchdog of a fenced pair](fencing.md#the-watchdog-of-a-pair). Other clusters ignore it. "
+            "`hbctl cluster setup` and `hbctl fence add` set it, unless it is `off`",
+        ),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
         "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),
         "groups": ("mapping", NO_DEFAULT, "The [options of each group](#groups)"),

@@ -128,6 +128,8 @@ def _report_node_settings(conversion: Conversion) -> None:
         conversion.warning(source.locate_key("alerts"), "export-alerts")
     if not config.trusts_arp:  # Pacemaker never takes an ARP reply as evidence
         conversion.note(source.locate_key("arp_replies"), "export-omitted", setting="arp_replies")
+    if config.pair_watchdog:  # Pacemaker fences a hung node even if its host answers
+        conversion.note(source.locate_key("pair_watchdog"), "export-omitted", setting="pair_watchdog")
     for name in (*_UNUSED_DIRECTIVES, *_UNUSED_TIMERS):
         for location in (source.locate_directive(name), source.locate_key("timing", name)):
             if location.line:

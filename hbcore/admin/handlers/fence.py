@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin import fence_metadata, name_matching
+from hbcore.admin import fence_metadata, name_matching, pair_watchdog
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.preflight import get_local_node_name
@@ -33,6 +33,7 @@ from hbcore.api.requests.fence import (
     AddFenceDevice,
     CheckFenceDevices,
     CheckNewFenceDevice,
+    ChooseWatchdog,
     DescribeFenceAgent,
     FenceAgentInfo,
     FenceCheck,
@@ -41,6 +42,7 @@ from hbcore.api.requests.fence import (
     ListFenceAgents,
     ListFenceDevices,
     RemoveFenceDevice,
+    WatchdogOffer,
 )
 from hbcore.api.schema.agents import AgentDetails
 from hbcore.api.schema.changes import ApplyResult
@@ -59,6 +61,7 @@ from hbcore.daemon.drivers.fencing import (
 )
 from hbcore.messages.coded_text import coded, join_sentences
 from hbcore.model.config import SECOND, ClusterConfig, FenceDevice, FenceMethod
+from hbcore.model.watchdog import derive_watchdog_policy
 from hbcore.redact import KNOWN_SECRETS, MASK, is_secret_name
 
 CHECK_TIMEOUT_S = 120.0  # for all checks on one node; below the API's timeout for a request
@@ -92,6 +95,11 @@ def list_agents(request: ListFenceAgents, context: AdminContext) -> list[FenceAg
 def describe_agent(request: DescribeFenceAgent, context: AdminContext) -> AgentDetails:
     _require_agent_name(request.agent)
     return fence_metadata.describe_agent(request.agent)
+
+
+@answer_query.register
+def offer_watchdog(request: ChooseWatchdog, context: AdminContext) -> WatchdogOffer:
+    return pair_watchdog.make_local_offer(request)
 
 
 def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, FenceDeviceInfo]]:
@@ -144,6 +152,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
     if request.together and len(existing) > 1 and device in entries:
         raise ControlError("fence-device-used-alone", node=node)
     if entries == [device] or (device in existing and not request.replace):
+        pair_watchdog.add_to_plan(editor, context)
         return _plan_with_protection(editor)
     fence_metadata.require_valid_device(node, device)
     if not entries or request.replace:
@@ -157,6 +166,7 @@ def plan_add(request: AddFenceDevice, context: AdminContext) -> ChangePlan:
         editor.yaml = yaml_edit.remove_item(editor.yaml, path, len(entries) - 1)
     else:
         raise ControlError("fence-device-exists", node=node, agent=existing[0]["agent"])
+    pair_watchdog.add_to_plan(editor, context)
     plan = _plan_with_protection(editor)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
@@ -250,6 +260,8 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
         editor.notes.append(make_finding("warning", "fence-fallback-lost", node=node))
     if config.storage_fenced_nodes and not editor.config.storage_fenced_nodes:
         editor.notes.append(make_finding("warning", "fence-reservation-remains"))
+    if derive_watchdog_policy(config).is_pair_watchdog and not derive_watchdog_policy(editor.config).device:
+        editor.notes.append(make_finding("note", "pair-watchdog-unused", device=config.pair_watchdog))
     return _plan_with_protection(editor)
 
 

@@ -45,6 +45,7 @@ from hbcore.host.services import is_enabled_at_boot
 from hbcore.host.storage import atomic_file, migration_files
 from hbcore.model.config import ClusterConfig
 from hbcore.model.override import Procedure
+from hbcore.model.watchdog import derive_watchdog_policy
 from hbcore.pacemaker.cib.attributes import MIGRATION_PROPERTY, read_property
 from hbcore.pacemaker.status import Observation
 from hbcore.paths import get_agent_state_dir, get_config_dir, get_runtime_dir, get_state_dir
@@ -211,8 +212,8 @@ def _retire(context: StepContext) -> list[Message]:
     service.request_stop()
     _wait(require_stopped, TIMEOUT_S)
     _systemctl("stop", service.UNIT_NAME)  # it may be about to restart
-    if config.watchdog and watchdog.is_running(config.watchdog):
-        raise ControlError("migration-watchdog-armed", node=context.node, device=config.watchdog)
+    if (device := derive_watchdog_policy(config).device) and watchdog.is_running(device):
+        raise ControlError("migration-watchdog-armed", node=context.node, device=device)
     _release_addresses(context.node, config)
     _order_units_before_pacemaker()
     return unit_release.remove_unit_gates()  # after a rollback, hbcored installs them again

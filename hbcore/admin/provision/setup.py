@@ -15,6 +15,7 @@ from ipaddress import ip_network
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.admin import pair_watchdog
 from hbcore.admin.channel import ChannelFactory
 from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import ProgressCallback
@@ -123,6 +124,8 @@ def plan_setup(
         summary += services.summary
         if len(newcomers) == len(hosts):  # otherwise the cluster already has its timing
             summary += advise_on_profile(options, hosts)
+            if (config := parse_draft(files)).pair_watchdog:
+                summary.append(pair_watchdog.describe_setup(config))
         # In name order, so that the first host accepts only one of two concurrent setups. Witnesses come last, because
         # an interrupted setup resumes only from a server.
         witnesses = parse_draft(files).witnesses
@@ -208,9 +211,23 @@ def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple
             members = (server.files for server in servers if server.is_member(host.files))
             key = next(contents[TUNNEL_KEY] for contents in (*members, files) if TUNNEL_KEY in contents)
             return host, {TUNNEL_KEY: key, **host.files}
+    if len(hosts) == 2 and (device := _choose_watchdog(hosts, parse_draft(files))):
+        requested = replace(requested, pair_watchdog=device)
+        files[HBCORE_YAML] = render_files(requested)[HBCORE_YAML].encode()
     if requested.services and (running_on := plan.plan_services(hosts, files, None).running_on):
         files["haresources"] = render_files(replace(requested, prefer=running_on[0]))["haresources"].encode()
     return hosts[0], files
+
+
+def _choose_watchdog(hosts: Sequence[Host], config: ClusterConfig) -> str:
+    """Return the `pair_watchdog` of a new pair, or "". It takes effect once the pair has fence devices."""
+    offers = {}
+    for host in hosts:
+        try:
+            offers[host.node] = host.channel.query(pair_watchdog.build_request(config))
+        except ControlError:  # the host's release does not know the request
+            return ""
+    return pair_watchdog.select_device(offers)[0]
 
 
 def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOptions:

@@ -6,7 +6,9 @@ A device has no name. It is identified by the node that it fences, its agent and
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
+
+from msgspec import Meta
 
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
 from hbcore.api.requests.resource import ParameterValues
@@ -99,6 +101,28 @@ class CheckNewFenceDevice(QueryRequest[list[FenceCheck]], frozen=True, kw_only=T
     node: str
     agent: str
     params: ParameterValues = {}
+
+
+class WatchdogOffer(ApiStruct, frozen=True, kw_only=True):
+    """The watchdog that a host could use as `pair_watchdog`.
+
+    Attributes:
+        device: Its path, which may exist only once hbcored has loaded softdog; "" if there is none.
+        obstacle: Why there is none: "container", "in-use", or "unsuitable" if no device is known to qualify.
+        program: The program that uses a watchdog; "" if it is not known.
+    """
+
+    device: Annotated[str, Meta(pattern=r"\A(/dev/watchdog[0-9]*)?\Z")] = ""
+    obstacle: str = ""
+    program: str = ""
+
+
+class ChooseWatchdog(QueryRequest[WatchdogOffer], frozen=True, kw_only=True):
+    """Return a watchdog of the responding host that can be disarmed and can wait for `timeout_s`. None is opened."""
+
+    COMMAND = "fence add"
+
+    timeout_s: int
 
 
 class FenceAgentInfo(ApiStruct, frozen=True, kw_only=True):

@@ -27,13 +27,14 @@ KEYS = (
     "guard",
     "arp_replies",
     "watchdog",
+    "pair_watchdog",
     "logfile",
     "debugfile",
     "logfacility",
     "udpport",
     "baud",
 )
-_YAML_KEYS = ("profile", "guard", "arp_replies")  # at the top level of hbcore.yaml
+_YAML_KEYS = ("profile", "guard", "arp_replies", "pair_watchdog")  # at the top level of hbcore.yaml
 _PROFILE_TIMERS = ("keepalive", "deadtime")  # a profile fixes these
 
 

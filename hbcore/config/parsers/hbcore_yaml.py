@@ -93,6 +93,7 @@ TOP_LEVEL_KEYS = (
     "quorum",
     "arp_replies",
     "fencing",
+    "pair_watchdog",
     "alerts",
     "checks",
     "groups",
@@ -114,6 +115,7 @@ RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "
 GUARD_CHOICES = GROUP_OPTIONS["guard"].choices
 QUORUM_CHOICES = ("auto", "majority")
 ARP_REPLIES_CHOICES = ("trusted", "untrusted")
+PAIR_WATCHDOG_VALUE = re.compile(r"off|/dev/watchdog[0-9]*")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
 MONITOR_NEVER = "never"
 MIN_MONITOR_INTERVAL_NS = SECOND
@@ -187,6 +189,7 @@ class HbcoreYaml(Struct, frozen=True):
     alerts: tuple[AlertTarget, ...] = ()
     accepted_risks: tuple[AcceptedRisk, ...] = ()
     untrusted_arp_line: int = 0  # the line of `arp_replies: untrusted`, or 0 if it is not set
+    pair_watchdog: str = ""  # "" if it is off or not set
 
 
 @functools.lru_cache(maxsize=4)  # a change parses its old and new text many times
@@ -234,7 +237,17 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
         alert_targets.parse(entries, report),
         accepted_risks.parse(entries, report),
         arp_replies_line if arp_replies == "untrusted" else 0,
+        _parse_pair_watchdog(entries.get("pair_watchdog"), report),
     )
+
+
+def _parse_pair_watchdog(node: yaml.Node | None, report: ProblemReport) -> str:
+    if node is None:
+        return ""
+    if not isinstance(node, yaml.ScalarNode) or not PAIR_WATCHDOG_VALUE.fullmatch(node.value):
+        report.error(get_line(node), "pair-watchdog-invalid")
+        return ""
+    return "" if node.value == "off" else str(node.value)
 
 
 def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[str, tuple[int, int]]:

@@ -46,6 +46,7 @@ from hbcore.messages.coded_text import coded, get_argument, join_reasons
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import CheckHealth, GroupRunState, NodeMode
 from hbcore.model.override import Procedure, StopOverride
+from hbcore.model.watchdog import derive_watchdog_policy
 
 # These only state that a link is silent, not why.
 SLOW_START_NS = 60 * SECOND  # any other start would have timed out by then
@@ -143,11 +144,13 @@ def _add_cluster_alarms(state: EngineState, inputs: StatusInputs, now_ns: int, a
 
 def _add_host_alarms(state: EngineState, inputs: StatusInputs, alarm: RaiseAlarm) -> None:
     """Raise the alarms about what hbcored itself needs from this host."""
-    if state.config.watchdog and not state.pulse.watchdog_usable:
+    device = derive_watchdog_policy(state.config).device
+    # "none" means that pulse has not yet reported on a device that was just configured.
+    if device and not state.pulse.watchdog_usable and state.pulse.watchdog_error != "none":
         alarm(
             "alarm-watchdog",
             state.node_name,
-            device=state.config.watchdog,
+            device=device,
             node=state.node_name,
             error=state.pulse.watchdog_error,
         )

@@ -37,6 +37,7 @@ from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, N
 from hbcore.model.pulse_snapshot import PulseSnapshot
 from hbcore.model.tcp_flows import FlowPage
 from hbcore.model.timing import TakeoverTimers, compute_lease_timing
+from hbcore.model.watchdog import WatchdogPolicy
 
 MAX_SEND_TIMES = 1024  # number of recent heartbeats whose send time is remembered
 # An echo may carry only the low 32 bits of a sequence number. At ten heartbeats a second they wrap after 13 years.
@@ -377,7 +378,7 @@ class PulseCore:
                 return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
             case SetLeases(specs, undetermined, at_risk, frozen, disarm_watchdog):
                 self._record_expired_leases()  # the daemon withdraws them
-                self.daemon.at_risk = at_risk
+                self.daemon.set_at_risk(at_risk, undetermined)
                 self.daemon.disarm_watchdog = disarm_watchdog
                 adopted = any(spec.group in self.leases.frozen for spec in specs)
                 effects = self.leases.set_leases(now_ns, specs, undetermined, frozen)
@@ -496,16 +497,21 @@ class PulseCore:
             due_ns += keepalive_ns
         return min(due_ns, now_ns + 3 * keepalive_ns // 2)
 
-    def can_feed_watchdog(self, now_ns: int) -> bool:
-        """True if this node has quorum, or every exclusive group that may be running here has a valid lease.
+    def can_feed_watchdog(self, now_ns: int, policy: WatchdogPolicy) -> bool:
+        """True unless the watchdog should reset this node. False until a daemon has reported what may run here.
 
-        The result is False until a daemon has reported which groups those are, and while it demands a reset. A new
-        lease counts only once it has been renewed, so restarting hbcored cannot postpone the reset that the other nodes
-        rely on.
+        If other nodes rely on the watchdog, this node needs quorum, or a valid lease for every exclusive group that may
+        be running here, and the daemon must not demand a reset. A new lease counts only once it has been renewed, so
+        restarting hbcored cannot postpone the reset.
+
+        Otherwise it only ends a hang, so neither leases nor the network matter. A node without a daemon sends no
+        heartbeats, and looks hung to its peer. Even so, resetting it helps only if it keeps an exclusive group waiting.
         """
         at_risk = self.daemon.at_risk
         if at_risk is None:
             return False
+        if not policy.is_relied_on:
+            return self.daemon.is_presumed_alive(now_ns) or not (at_risk or self.daemon.unprobed_at_risk)
         leases = self.leases.by_group
         is_leased = all(
             name in leases and not leases[name].expired_ns and now_ns <= leases[name].verified_until_ns

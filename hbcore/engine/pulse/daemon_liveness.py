@@ -30,6 +30,7 @@ class DaemonLiveness(Struct):
         final_heartbeats_left: How many more heartbeats must announce the release of a dead daemon's groups.
         disarm_watchdog: See `SetLeases.disarm_watchdog`.
         reported_ns: When `report` arrived.
+        unprobed_at_risk: The groups that an earlier daemon had in `at_risk`, and that this one has not probed yet.
     """
 
     report: NodeReport | None = None
@@ -40,6 +41,12 @@ class DaemonLiveness(Struct):
     final_heartbeats_left: int = 0
     disarm_watchdog: bool = False
     reported_ns: int = 0
+    unprobed_at_risk: tuple[str, ...] = ()
+
+    def set_at_risk(self, at_risk: tuple[str, ...] | None, undetermined: tuple[str, ...]) -> None:
+        """Store these fields of `SetLeases`."""
+        earlier = {*(self.at_risk or ()), *self.unprobed_at_risk}
+        self.at_risk, self.unprobed_at_risk = at_risk, tuple(name for name in undetermined if name in earlier)
 
     def is_presumed_alive(self, now_ns: int) -> bool:
         """True if there is a report and the daemon was alive within DAEMON_GRACE_NS.

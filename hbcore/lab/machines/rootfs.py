@@ -20,6 +20,7 @@ from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import SOURCE_ROOT
 from hbcore.lab.machines.sandbox import SANDBOX_DIR
 from hbcore.model.keys import KEY_FILES
+from hbcore.paths import LAB_MARKER
 
 HOST_ETC = "/.host/etc"
 STORAGE_DIR = "/.storage"  # a directory that all nodes share
@@ -103,6 +104,7 @@ def enter_rootfs(disk: NodeDisk, hosts: Iterable[tuple[str, str]]) -> None:
     root.mkdir(exist_ok=True)
     syscalls.mount("node", str(root), "tmpfs", data="mode=755")
     _bind_host_dirs(root)
+    (root / LAB_MARKER.lstrip("/")).touch()  # keeps hbcored from opening the host's watchdog
     _build_etc(root, hosts, disk.host_services)
     for directory in ("var/lib", "var/cache", "var/spool", "var/tmp", "run/lock", "tmp", "srv", "mnt", "proc", "sys"):
         (root / directory).mkdir(parents=True)

@@ -50,8 +50,9 @@ FILES = {
     "authkeys-owner": "the file is owned by UID {uid}, who could change the keys: chown root {path}",
     "tunnel-credential-absent": "failover works without this file, but configuration changes are refused: once "
     "hbcored runs on all nodes, run `hbctl cluster rotate-key`",
-    "watchdog-missing": "the watchdog {device} does not exist: load its module, or correct the path. Once hbcored "
-    "has loaded a path, changing it requires a stop",
+    "pair-watchdog-invalid": "pair_watchdog must be /dev/watchdog, /dev/watchdogN or off",
+    "watchdog-missing": "the watchdog {device} does not exist. hbcored will try to load softdog; for another device, "
+    "load its module or correct the path. Once hbcored has loaded a path, changing it requires a stop",
     "tunnel-key-missing": "the server {node} has only a witness's credential, so it cannot take part in changes: run "
     "`hbctl cluster rotate-key`",
     "tunnel-key-on-witness": "the witness {node} holds the servers' key, which grants root on them: run `hbctl "

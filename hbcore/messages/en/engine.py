@@ -660,6 +660,7 @@ MESSAGES: dict[str, str] = {
     "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}. It is retried "
     "every minute",
     "watchdog-inactive": "the watchdog is not active ({error}), so the host will not be reset if hbcored hangs",
+    "softdog-loaded": "loaded the kernel module softdog, because the watchdog {device} was missing",
     "watchdog-active": "the watchdog is active",
     "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "

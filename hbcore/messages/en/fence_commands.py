@@ -70,6 +70,19 @@ MESSAGES: dict[str, str] = {
     "Stop the group or move it to {node}, or add the device for {owner} first.",
     "fence-storage-no-key": "no storage fence device for {nodes}. A node without one registers no key, and cannot "
     "write to the reserved disks",
+    "pair-watchdog-added": "the watchdog {device} will reset a node on which hbcored hangs for {seconds} s, so that "
+    "its groups can fail over. If the device is missing, hbcored loads softdog. To do without it, run `hbctl config "
+    "set pair_watchdog off`",
+    "pair-watchdog-prepared": "Once both nodes have a fence device, the watchdog {device} resets a node on which "
+    "hbcored hangs for {seconds} s. If the device is missing, hbcored loads softdog.",
+    "pair-watchdog-omitted": "no watchdog is added, so a hung owner will need an operator: {reason}",
+    "pair-watchdog-unused": "the watchdog {device} will be disarmed, because `pair_watchdog` applies only while both "
+    "nodes have a fence device",
+    "pair-watchdog-container": "{node} runs in a container",
+    "pair-watchdog-in-use": "another program ({program}) uses a watchdog on {node}",
+    "pair-watchdog-unsuitable": "{node} cannot load softdog, and has no other watchdog that is known to be safe",
+    "pair-watchdog-unknown": "{node} could not be asked. Repeat this command once both nodes run this release",
+    "pair-watchdog-differs": "the nodes have different devices ({devices})",
     "fence-agent-watchdog": "A watchdog is set for the whole cluster: run `hbctl config set watchdog /dev/watchdog`. "
     "It replaces fence devices only with three or more nodes.",
     "fence-agent-manual": "Manual fencing needs no device. When a node is lost, verify that it is powered off, and run "

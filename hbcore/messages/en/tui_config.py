@@ -41,6 +41,8 @@ MESSAGES: dict[str, str] = {
     "tui-setting-arp-replies": "Choose untrusted if the network answers ARP for machines that are off, as in a cloud. "
     "Two nodes then need fencing for every group.",
     "tui-setting-watchdog": "A watchdog device, normally /dev/watchdog, that resets the machine if hbcored hangs.",
+    "tui-setting-pair-watchdog": "A watchdog device, normally /dev/watchdog, or off. It applies only to two nodes with "
+    "fence devices, and resets one that hangs.",
     "tui-setting-logfile": "The path of the log file.",
     "tui-setting-debugfile": "The path of the debug log.",
     "tui-setting-logfacility": "The syslog facility, such as local0.",

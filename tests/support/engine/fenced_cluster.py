@@ -11,6 +11,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import MS, SECOND, ClusterConfig, Resource, Timing
 from hbcore.model.events import OperationOutcome, WatchdogStatus
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
+from hbcore.model.watchdog import derive_watchdog_policy
 from tests.support.engine.scripted_cluster import ScriptedCluster
 from tests.support.engine.state_cache import cached_state
 from tests.support.sim.configs import build_cluster, with_fence_devices
@@ -43,7 +44,7 @@ def build_fenced_cluster(nodes: int, databases: int = 1, witnesses: int = 0) -> 
 
 
 def _read_watchdog(config: ClusterConfig) -> WatchdogStatus:
-    return WatchdogStatus("" if config.watchdog else "none")
+    return WatchdogStatus("" if derive_watchdog_policy(config).device else "none")
 
 
 @cached_state

@@ -156,7 +156,7 @@ class SimDaemon:
             records=machine.kernel.records.values(),
         )
         self.event_queue += (GuardStatus(core.leases.guard_error), WallClockRead(UNIX_OFFSET_NS + machine.now))
-        self.event_queue.append(WatchdogStatus("" if machine.config.watchdog else "none"))
+        self.event_queue.append(WatchdogStatus("" if machine.watchdog_policy.device else "none"))
         if core.released_epochs:
             self.event_queue.append(GroupsAbandoned(tuple(core.released_epochs.items())))
         self._inspected_groups = self.engine.definitions
@@ -300,7 +300,7 @@ class SimDaemon:
     def shut_down(self, clean: bool) -> None:
         machine = self.machine
         machine.clean_exit = clean
-        if clean:
+        if clean or not machine.watchdog_policy.is_relied_on:
             machine.kernel.watchdog_fed_ns = 0
         if machine.pulse is not None:
             for _ in range(3):

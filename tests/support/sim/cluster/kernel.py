@@ -43,6 +43,7 @@ class SimKernel(Struct):
     stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
     watchdog_fed_ns: int = 0  # when the watchdog was last fed; 0 if it is not armed
+    watchdog_timeout_ns: int = 0
 
     def power_off(self) -> None:
         self.guard_installed = False

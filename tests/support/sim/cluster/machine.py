@@ -24,9 +24,10 @@ from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource
-from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
+from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick, WatchdogStatus
 from hbcore.model.omission import list_omitted
-from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, WATCHDOG_NS, compute_lease_timing
+from hbcore.model.timing import DAEMON_GRACE_NS, NO_TIMERS, compute_lease_timing
+from hbcore.model.watchdog import FEED_INTERVAL_NS, WatchdogPolicy, derive_watchdog_policy
 from tests.support.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
 from tests.support.sim.cluster.drbd import SimReplica
 from tests.support.sim.cluster.kernel import SimKernel
@@ -85,6 +86,8 @@ class SimMachine:
         self.world = world
         self.index = index
         self.config = config
+        self._watchdog_policy = config, derive_watchdog_policy(config)
+        self.reboot_ns = REBOOT_NS
         self.name = sorted(world.config.nodes)[index]
         self.mac = bytes((2, 0, 0, 0, 0, index + 1))
         self.base_ip = f"base-{index}"
@@ -275,6 +278,8 @@ class SimMachine:
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
         state = renumber_state(pulse.core.export_state(), self.name, self.config.voters, config.voters)
+        if self.watchdog_policy.is_pair_watchdog:
+            self.kernel.watchdog_fed_ns = 0
         self.kill_hbcored()
         self.restart_pending = True
 
@@ -296,8 +301,11 @@ class SimMachine:
         """Commit a configuration and load it into the running daemon. Return False if no daemon is responding."""
         if self.engine is None or not self.awake or self.daemon_hung:
             return False
+        device = self.watchdog_policy.device
         self.config = config
         self.engine.load_config(config, self.now)
+        if self.watchdog_policy.device != device:
+            self.send_event(WatchdogStatus("" if self.watchdog_policy.device else "none"))
         self.send_event(Tick())
         return True
 
@@ -382,20 +390,28 @@ class SimMachine:
         self._daemon_starting = self.daemon_hung = False
         self.daemon = None
 
+    @property
+    def watchdog_policy(self) -> WatchdogPolicy:
+        if self._watchdog_policy[0] is not self.config:  # pulse asks at every wakeup
+            self._watchdog_policy = self.config, derive_watchdog_policy(self.config)
+        return self._watchdog_policy[1]
+
     def feed_watchdog(self) -> None:
-        """Feed the watchdog, at most once a second. It resets the machine if it is not fed for `WATCHDOG_NS`."""
-        kernel = self.kernel
-        if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns < SECOND:
+        """Set the watchdog's timeout and feed it, at most once a second. It resets the machine when that runs out."""
+        kernel, timeout_ns = self.kernel, self.watchdog_policy.timeout_ns
+        is_fresh = kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns < FEED_INTERVAL_NS
+        if is_fresh and timeout_ns == kernel.watchdog_timeout_ns:
             return
-        kernel.watchdog_fed_ns = self.now
+        kernel.watchdog_fed_ns, kernel.watchdog_timeout_ns = self.now, timeout_ns
 
         def check_timeout() -> None:
-            if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns >= WATCHDOG_NS and self.powered:
+            has_run_out = self.now - kernel.watchdog_fed_ns >= kernel.watchdog_timeout_ns
+            if kernel.watchdog_fed_ns and has_run_out and self.powered:
                 self.world.checker.on_watchdog_reset(self)
                 self.power_off()
-                self.world.schedule(REBOOT_NS, lambda: None if self.powered else self.boot())
+                self.world.schedule(self.reboot_ns, lambda: None if self.powered else self.boot())
 
-        self.schedule_in_kernel(WATCHDOG_NS + MS, check_timeout)
+        self.schedule_in_kernel(timeout_ns + MS, check_timeout)
 
     # -- Stalls and snapshots ------------------------------------------------------------------------------------------
 

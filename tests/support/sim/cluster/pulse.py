@@ -147,9 +147,10 @@ class SimPulse:
             self._drain_queues()
         now = machine.now
         self.execute_effects(self.core.on_timer(now))
-        if self.core.daemon.disarm_watchdog:
+        policy = machine.watchdog_policy
+        if self.core.daemon.disarm_watchdog or not policy.device:
             machine.kernel.watchdog_fed_ns = 0
-        elif machine.config.watchdog and self.core.can_feed_watchdog(now):
+        elif self.core.can_feed_watchdog(now, policy):
             machine.feed_watchdog()
         if self.alive and machine.awake:
             self.due_ns = machine.to_world_time(self.core.next_deadline(now)) + 1
