@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import Deferral, Operation, ResourcePhase, ResourceState, StartEvidence
-from hbcore.engine.policy import eligibility, fence_causes, fence_turns, home, maintenance
+from hbcore.engine.policy import eligibility, fence_causes, fence_turns, fencing, home, maintenance
 from hbcore.engine.pulse.advertised_timers import AdvertisedTimers
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.state import EngineState
@@ -284,6 +284,19 @@ def test_turns_that_are_less_than_a_fence_delay_apart(monkeypatch: pytest.Monkey
     faults.inject(world, FaultSpec(0, "all-heartbeats"))
     assert run(world, 6) == {"F"}
     assert world.checker.counts["fencing"] == 2
+
+
+@pytest.mark.parametrize(("is_gated", "expected"), [(True, set()), (False, {"F"})])
+def test_command_that_a_late_answer_moves_into_the_turn_of_the_peer(
+    monkeypatch: pytest.MonkeyPatch, is_gated: bool, expected: set[str]
+) -> None:
+    world = start(replace(with_fence_devices(build_cluster(2, 3, exclusive_groups=2)), trusts_arp=False))
+    world.fence_status_delays_ns["node2"] = world.config.timing.fence_delay_ns
+    if not is_gated:
+        monkeypatch.setattr(fencing, "_is_command_due", lambda *_: True)
+    faults.inject(world, FaultSpec(0, "all-heartbeats"))
+    assert run(world, 17) == expected
+    assert world.checker.counts["fence commands"] == (1 if is_gated else 2)
 
 
 def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.MonkeyPatch) -> None:

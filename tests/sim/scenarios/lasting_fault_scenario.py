@@ -331,6 +331,7 @@ def require_failover(victim: SimMachine, displaced: Sequence[GroupDef]) -> None:
 
 
 def _fail_for_good(world: SimWorld, rng: RandomStream) -> None:
+    world.fence_devices_share_links = False  # no failover is possible without the device
     if rng.chance(0.3):  # the fault then hits a transition
         actions.perform(rng.choice((actions.move, actions.restart)), actions.draw_target(world, rng), rng)
         actions.wait(world, rng)

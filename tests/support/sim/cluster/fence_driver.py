@@ -12,17 +12,43 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hbcore.daemon.drivers.fencing import MAX_ATTEMPTS
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.effects import FenceNode, PermitFence
 from hbcore.model.events import FenceDeviceReady, FenceFinished
+from tests.support.sim.rng import RandomStream
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.daemon import SimDaemon
     from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the default delays of a device
 VERIFICATION_NS = MS
 RESEND_INTERVAL_NS = 250 * MS  # how often an agent repeats a request that gets no reply
+
+
+def slowest_power_off_ns(timing: Timing) -> int:
+    """Return the time of the slowest device that `fence_delay` suits (docs/reference/hbcore.yaml.md)."""
+    return min(timing.fence_delay_ns // 2, timing.fence_delay_ns - 3 * timing.keepalive_ns)
+
+
+def draw_device_faults(world: SimWorld, rng: RandomStream) -> None:
+    """Give the devices the lasting weaknesses that the run's swarm enables."""
+    config, swarm = world.config, world.swarm
+    if not config.fencing:
+        return
+    if swarm.enables("late-fence-status", 0.3):
+        for device in config.fencing:  # an answer can come in the same turn, the peer's, or the next one
+            longest_ns = min(device.timeout_ns, 2 * config.timing.fence_delay_ns)
+            world.fence_status_delays_ns[device.node] = rng.duration_ns(0, longest_ns // MS)
+    if swarm.enables("late-power-off", 0.3):
+        world.power_off_delay_ns = max(POWER_OFF_DELAY_NS, slowest_power_off_ns(config.timing))
+    world.fence_devices_share_links = swarm.enables("fence-devices-behind-links", 0.25)
+
+
+def can_reach_device(fencer: SimMachine, target: SimMachine) -> bool:
+    world = fencer.world
+    return not world.fence_devices_share_links or world.network.can_reach_link_of(fencer.index, target.index)
 
 
 @dataclass
@@ -69,12 +95,6 @@ class SimFenceDriver:
         if not attempt.is_sent:
             self._finish_soon(attempt, "canceled")
 
-    def _is_reachable(self, attempt: _Attempt) -> bool:
-        world = self._machine.world
-        if not world.fence_devices_share_links:
-            return True
-        return world.network.can_reach_link_of(self._machine.index, attempt.target.index)
-
     def _query(self, attempt: _Attempt, waited_ns: int = 0) -> None:
         """Ask for the status. Like a real agent, keep asking an unreachable device until the timeout."""
         world = self._machine.world
@@ -82,8 +102,9 @@ class SimFenceDriver:
             return
         if self._machine.index in world.network.output_dropped or waited_ns >= attempt.timeout_ns:
             self._finish_soon(attempt, "the device is unreachable")
-        elif self._is_reachable(attempt):
-            self._schedule(world.fence_status_delay_ns, partial(self._report_ready, attempt))
+        elif can_reach_device(self._machine, attempt.target):
+            delay_ns = world.fence_status_delays_ns.get(attempt.request.node, 0)
+            self._schedule(delay_ns, partial(self._report_ready, attempt))
         else:
             self._schedule(RESEND_INTERVAL_NS, partial(self._query, attempt, waited_ns + RESEND_INTERVAL_NS))
 
@@ -96,7 +117,7 @@ class SimFenceDriver:
         machine, world = self._machine, self._machine.world
         attempt.tries += 1
         world.checker.on_fence_command(machine, attempt.target)
-        if not world.fence_devices_fail and self._is_reachable(attempt):
+        if not world.fence_devices_fail and can_reach_device(self._machine, attempt.target):
             attempt.is_sent = True
             # The device acts even if the sender is lost.
             world.schedule(world.power_off_delay_ns, partial(self._power_off, attempt, world.now))

@@ -19,7 +19,7 @@ from hbcore.model.effects import Effect, LogEvent, StoredState
 from hbcore.model.heartbeat import Heartbeat
 from tests.support.sim.cluster.daemon import SimDaemon
 from tests.support.sim.cluster.drbd import SimVolume
-from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS
+from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS, draw_device_faults
 from tests.support.sim.cluster.machine import SimMachine
 from tests.support.sim.cluster.network import SimNetwork, find_service_interface
 from tests.support.sim.cluster.pulse import SimPulse
@@ -114,8 +114,9 @@ class SimWorld:
         ]
         self.fence_devices_fail = False  # they answer status queries, but refuse to switch
         self.fence_devices_share_links = False  # a device is reached through the heartbeat network, beside its node
-        self.fence_status_delay_ns = 0
+        self.fence_status_delays_ns: dict[str, int] = {}  # by the node that the device fences; 0 by default
         self.power_off_delay_ns = POWER_OFF_DELAY_NS
+        draw_device_faults(self, RandomStream(seed, "fence devices"))
         self.create_daemon: Callable[..., SimDaemon] = SimDaemon  # a subclass can supply other resource agents
         self.log: list[SimLogEntry] = []
         self.on_effects: Callable[[str, list[Effect]], None] | None = None  # receives the node and effects of each step

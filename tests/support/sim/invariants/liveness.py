@@ -16,12 +16,14 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.config_sync import are_siblings
 from hbcore.model.replication import DiskState
 from hbcore.model.timing import STANDARD, compute_lease_timing, unfenced_takeover_ns
+from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS, can_reach_device
 from tests.support.sim.invariants.commands import CommandLedger
 from tests.support.sim.invariants.history import SAMPLE_INTERVAL_NS, WorldHistory, has_working_disk, is_responsive
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.daemon import AgentBehavior
     from tests.support.sim.cluster.machine import SimMachine
+    from tests.support.sim.cluster.world import SimWorld
 
 MAX_FENCE_DELAYS = 4  # the latest turn in a fence race (safety.md 11, rule 4)
 
@@ -178,7 +180,7 @@ class LivenessChecker:
     def _limit_ns(self, machine: SimMachine, group: GroupDef) -> int:
         config = machine.config
         nodes = self._history.nodes
-        limit_ns = decision_limit_ns(config)
+        limit_ns = decision_limit_ns(config) + _slow_device_ns(machine.world)
         awaited = nodes if group.takeover_delay_ns else [machine]
         limit_ns += max(nodes[one].backoff_ns(group.name) for one in awaited)
         if any(not node.met.issuperset(config.nodes) for one, node in nodes.items() if one.powered):
@@ -186,6 +188,15 @@ class LivenessChecker:
         if any(group.name in one.kernel.records for one in nodes):  # only a monitor detects a crash
             limit_ns += max(resource.policy.monitor_ns + resource.policy.settle_ns for resource in group.resources)
         return limit_ns
+
+
+def _slow_device_ns(world: SimWorld) -> int:
+    """Return how much longer a takeover may take with slow fence devices. A late answer can cost a turn."""
+    status_ns = max(world.fence_status_delays_ns.values(), default=0)
+    turn_ns = (
+        0 if world.config.uses_majority or not status_ns else MAX_FENCE_DELAYS * world.config.timing.fence_delay_ns
+    )
+    return status_ns + turn_ns + max(0, world.power_off_delay_ns - POWER_OFF_DELAY_NS)
 
 
 def decision_limit_ns(config: ClusterConfig) -> int:
@@ -238,7 +249,10 @@ def _is_connected(machine: SimMachine) -> bool:
 
 
 def _can_be_fenced(machine: SimMachine, config: ClusterConfig) -> bool:
-    return machine.name in config.fenceable_nodes and not machine.lacks_sbd and not machine.world.fence_devices_fail
+    world = machine.world
+    if machine.name not in config.fenceable_nodes or machine.lacks_sbd or world.fence_devices_fail:
+        return False
+    return all(can_reach_device(peer, machine) for peer in machine.peers)
 
 
 def _list_agents(machine: SimMachine, group: GroupDef) -> list[AgentBehavior]:

@@ -12,6 +12,7 @@ from hbcore.model.effects import CancelFence, FenceNode, PermitFence
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.override import FencingOverride, NoSbdOverride, Tombstone
 from tests.support.engine.fenced_cluster import (
+    DATABASE,
     DEADTIME_MS,
     GRACE_MS,
     INITDEAD_MS,
@@ -19,7 +20,9 @@ from tests.support.engine.fenced_cluster import (
     build_fenced_cluster,
     settle,
 )
+from tests.support.engine.majority import MajoritySim
 from tests.support.engine.scripted_cluster import ScriptedCluster
+from tests.support.sim.configs import DEVICE, with_ping_node
 
 PAIR = build_fenced_cluster(2)
 THREE = build_fenced_cluster(3)
@@ -94,6 +97,22 @@ def test_device_that_returns_just_before_the_heartbeats_gets_no_command(config: 
     cluster.run(4 * GRACE_MS)
     assert cluster.fence_commands == []
     assert CancelFence("node1") in cluster.effects
+
+
+def test_device_that_shares_the_heartbeat_network_fences_nobody_after_an_outage() -> None:
+    sim = MajoritySim(with_ping_node(PAIR))
+    world = sim.world
+    world.fence_devices_share_links = True
+    world.run(10)
+    assert sim.owners(DATABASE) == ["node1"]
+    world.network.pairs_cut.add(DEVICE)
+    world.run(20)
+    assert world.checker.counts["fencing"] == 1
+    world.network.heal()
+    world.run(20)
+    assert world.checker.counts["fence commands"] == 0
+    assert world.checker.counts["fence-canceled"] == 1
+    assert sim.owners(DATABASE) == ["node1"]
 
 
 def test_answer_after_the_cancellation_permits_nothing() -> None:
