@@ -28,7 +28,7 @@ class GroupOption(NamedTuple):
     choices: tuple[str, ...]
     default: str = ""
     has_delay: bool = False
-    needs: Literal["", "checks", "drbd", "filesystem", "guard", "storage"] = ""
+    needs: Literal["", "checks", "drbd", "exclusive", "filesystem", "guard"] = ""
     is_advanced: bool = False
 
     @property
@@ -66,6 +66,6 @@ GROUP_OPTIONS = {
         GroupOption("stale_data", ("confirm", "allow"), default="confirm", needs="drbd"),
         GroupOption("disk_claim", ("auto", "off"), default="auto", needs="filesystem", is_advanced=True),
         GroupOption("guard", ("auto", "required", "off"), needs="guard", is_advanced=True),
-        GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse", needs="storage"),
+        GroupOption("unfenced_disk", ("refuse", "accept"), default="refuse", needs="exclusive", is_advanced=True),
     )
 }

@@ -6,11 +6,10 @@ from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
-from hbcore.admin.change import unfenced_disks
 from hbcore.admin.new_config import format_comment, render_authkeys
 from hbcore.api.errors import ControlError
 from hbcore.config.edit import group_edit
-from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES, parse_draft
+from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.config.parsers import tunnel_key
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
@@ -143,12 +142,4 @@ def render_files(options: InitOptions) -> dict[str, str]:
             group_files = group_edit.edit(group_files, 0, edit)
         if yaml := group_edit.apply_default_failback(group_files, 0).yaml:
             texts[HBCORE_YAML] = yaml
-    _require_no_unfenced_disk(texts)
     return texts
-
-
-def _require_no_unfenced_disk(texts: dict[str, str]) -> None:
-    config = parse_draft({name: text.encode() for name, text in texts.items()})
-    for group in config.groups:
-        if disks := unfenced_disks.list_unprotected(config, group):
-            raise ControlError("disk-unfenced-new-cluster", disk=disks[0])

@@ -81,7 +81,7 @@ class Timing(Struct, frozen=True):
     slack_ns: int = 50 * MS  # minimum safety margin between lease expiry and takeover
     max_lease_ns: int = 0  # upper limit of the lease; 0 means 60% of the deadtime
     grace_ns: int = 5 * SECOND  # grace period for exclusive groups; the deadtime applies instead if it is longer
-    stop_allowance_ns: int = 10 * SECOND  # two nodes without fencing: time for an isolated owner to stop a group
+    stop_allowance_ns: int = 10 * SECOND  # `unfenced_disk: accept`: time for an isolated owner to stop the group
     fence_delay_ns: int = DEFAULT_FENCE_DELAY_NS  # two nodes: the head start of one of them in a fence race
 
 
@@ -498,7 +498,7 @@ class GroupDef(Struct, frozen=True):
     disabled: tuple[Resource, ...] = ()
     stale_data: StaleData = StaleData.CONFIRM
     claims_disks: bool = True  # a standby holds the group's block devices, so that they cannot be mounted there
-    accepts_unfenced_disk: bool = False  # commands may give it a shared disk that a pair takes over without fencing
+    accepts_unfenced_disk: bool = False  # a pair without fencing takes it over after a timeout, without proof
 
     @property
     def display_name(self) -> str:
@@ -818,14 +818,19 @@ class ClusterConfig(Struct, frozen=True):
         reserved = {disk for device in self.fencing for disk in device.reserved_disks}
         return {device.node for device in new.fencing if not reserved.issuperset(device.reserved_disks)}
 
-    def fence_method(self, node: str) -> FenceMethod:
-        """Return how the cluster establishes that `node`, once lost, no longer runs its exclusive groups.
+    def fence_method(self, node: str, group: GroupDef | None = None) -> FenceMethod:
+        """Return how the cluster establishes that `node`, once lost, no longer runs an exclusive group.
+
+        Args:
+            node: The lost node.
+            group: The group. Without one, the result is the weakest method that applies to any group.
 
         Returns:
             "device": Its fence device confirms it. A watchdog then does not count.
             "watchdog": A majority waits until the node's watchdog must have reset it.
-            "manual": A majority waits for `hbctl fence confirm`.
-            "timeout": Its only peer presumes it, after probes have gone unanswered for long enough.
+            "manual": The group waits for `hbctl fence confirm`.
+            "timeout": Its only peer presumes it, after probes have gone unanswered for long enough. Only a group with
+                `unfenced_disk: accept` and an automatic failover permits that.
             "not-needed": It is a witness.
         """
         if node in self.fenceable_nodes:
@@ -834,7 +839,9 @@ class ClusterConfig(Struct, frozen=True):
             return "not-needed"
         if self.uses_majority:
             return "watchdog" if self.watchdog else "manual"
-        return "timeout"
+        groups = self.groups if group is None else (group,)
+        is_accepted = any(one.exclusive and one.accepts_unfenced_disk and not one.has_manual_failover for one in groups)
+        return "timeout" if is_accepted else "manual"
 
     def has_power_fencing(self, node: str) -> bool:
         """True if a successful fence of the node means that it was powered off or reset."""
@@ -877,8 +884,7 @@ class ClusterConfig(Struct, frozen=True):
 
     def presumes_stop(self, group: GroupDef) -> bool:
         """True if the exclusive group is taken over on the assumption that its silent owner has stopped it."""
-        automatic = not group.has_manual_failover
-        return group.exclusive and automatic and "timeout" in map(self.fence_method, group.prefer)
+        return any(self.fence_method(node, group) == "timeout" for node in group.prefer)
 
     def peers_of(self, node: str) -> tuple[str, ...]:
         return tuple(name for name in self.nodes if name != node)

@@ -98,8 +98,9 @@ def _is_option_visible(option: GroupOption, draft: GroupDraft, values: Mapping[s
         return "drbd" in kinds
     if option.needs == "filesystem":
         return mounts_device
-    if option.needs == "storage":
-        return "drbd" not in kinds and any(resource.may_be_storage for resource in draft.resources)
+    if option.needs == "exclusive":  # any service may make the group exclusive
+        by_default = "true" if kinds - {"address", "balancer"} else "false"
+        return (values.get("exclusive") or by_default) == "true"
     if option.needs == "guard":  # only the addresses of a group that is not exclusive are guarded
         by_default = "true" if mounts_device or "drbd" in kinds else "false"
         return "address" in kinds and (values.get("exclusive") or by_default) == "false"

@@ -92,11 +92,6 @@ class WizardResource:
         return is_filesystem and not re.match(r"//|[^/].*:/", self.arguments.get("device", ""))
 
     @property
-    def may_be_storage(self) -> bool:
-        """True for a disk, a mount unit, and any agent or script with arguments, such as `LVM::vg`."""
-        return self.kind in ("disk", "agent") or "::" in self.spec or self.program.endswith(".mount")
-
-    @property
     def title(self) -> str:
         titles = {"address": _("Virtual IP"), "disk": _("File system"), "balancer": _("Load balancer"), "drbd": "DRBD"}
         return titles.get(self.kind) or self.program.rpartition(":")[2] or _("Service")

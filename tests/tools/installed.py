@@ -403,7 +403,7 @@ def add_database(pair: Sequence[Container]) -> None:
     """Add an exclusive group, whose units get gates."""
     for system in pair:
         system.run(DATABASE_UNITS)
-    pair[0].run("hbctl group add systemd:srv.mount systemd:db --name db --prefer node1 --unfenced-disk accept --yes")
+    pair[0].run("hbctl group add systemd:srv.mount systemd:db --name db --prefer node1 --yes")
 
 
 def check_refused_upgrade(system: Container, manager: PackageManager, package: Path, report: Reporter) -> None:

@@ -14,7 +14,6 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin import name_matching
-from hbcore.admin.change import unfenced_disks
 from hbcore.admin.change.file_change import plan_file_change
 from hbcore.admin.change.ha_cf_change import decode_file, encode_text
 from hbcore.admin.dispatch import AdminContext, ChangePlan
@@ -113,13 +112,12 @@ class GroupFileEditor:
         return replace(plan, preview=replace(plan.preview, overlap=question))
 
     def _plan_files(self, after: FileContents, *, try_checks: bool) -> ChangePlan:
-        errors = unfenced_disks.find_errors(parse_draft(self._before), parse_draft(after))
         old_names = [group.name for group in parse_draft(self._before).groups]
         names = [group.name for group in parse_draft(after).groups]
         # A request either adds or deletes a group, or else edits the lines in place.
         predecessors = dict(zip(names, old_names, strict=True)) if len(names) == len(old_names) else None
         plan = plan_file_change(self._context, self._before, after, predecessors=predecessors, try_checks=try_checks)
-        plan = plan.add_findings([*errors, *self.notes])
+        plan = plan.add_findings(self.notes)
         diffs = {name: list(map(self._mask_new_secret_paths, lines)) for name, lines in plan.preview.files.items()}
         return replace(plan, preview=replace(plan.preview, files=diffs))
 

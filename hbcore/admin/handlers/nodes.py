@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.admin import local_daemon
-from hbcore.admin.change import changeset, unfenced_disks
+from hbcore.admin.change import changeset
 from hbcore.admin.change.file_change import build_preview
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import Rollout
@@ -131,7 +131,7 @@ def plan_node_change(request: NodeRequest, context: AdminContext) -> ChangePlan:
             text = coded("node-loses-home", node=removed, group=group.display_name)
             warning = ConfigFinding(severity="warning", code="node-loses-home", text=text, location="ha.cf")
             plan = plan.add_findings([warning])
-    return plan.add_findings(list(unfenced_disks.find_errors(parse_draft(change.current), parse_draft(change.after))))
+    return plan
 
 
 def _explain_no_change(request: NodeRequest, change: _NodeListChange) -> ConfigFinding | None:

@@ -253,7 +253,7 @@ def _forecast_undelayed_takeover(
     if not (group.exclusive or config.fences_all_groups):
         return PlanStep("move", group.name, source, target, lease.deadtime_ns)
     args = (("node", source),)
-    match config.fence_method(source):
+    match config.fence_method(source, group):
         case "device":
             return PlanStep("move", group.name, source, target, code="after-fencing", args=args)
         case "timeout":

@@ -40,11 +40,13 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
 
 
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
-    methods = set(map(state.config.fence_method, group.definition.prefer))
+    methods = {state.config.fence_method(node, group.definition) for node in group.definition.prefer}
     if state.needs_off_proof(group) and methods == {"device"}:
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))
+    if group.exclusive and "timeout" not in methods:  # it waits for proof, which can cost only availability
+        return list(_key_gaps(key_bits))
     gaps: list[ProtectionGap] = []
     exclusive = group.definition.exclusive
     has_ping_target = bool(group.environment.ping_target)
@@ -105,6 +107,7 @@ def protection_level(
         "full": A lost owner is known to be off before a takeover.
         "address": A majority decides, and the kernel guard silences a node that has lost it.
         "two-node": Two-node mode presumes that a lost peer is dead, unless a ping target or address probe vetoes it.
+            That applies to non-exclusive groups, and to those with `unfenced_disk: accept`.
         "none": Two-node mode with neither veto, or majority mode without the guard.
     """
     codes = {code for code, _ in gaps}

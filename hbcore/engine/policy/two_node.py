@@ -326,8 +326,8 @@ def _find_claim_obstacle(
     code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, now_ns)
     if code:
         return code
-    if _may_still_be_stopping(state, group, inputs, now_ns):
-        return Obstacle.PEER_STOPPING
+    if code := _find_stop_doubt(state, group, inputs, now_ns):
+        return code
     # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
     has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer)
     if now_ns < group.claim.backoff_until_ns and not has_fenced:
@@ -359,8 +359,8 @@ def _refine_row_obstacle(
         case Obstacle.HOST_ANSWERS | Obstacle.PROBING_ADDRESS if may_still_run_on_peer(inputs):
             is_only_assumed = not state.peer_base_ips and not state.peer.heard_ns  # there is no address to probe
             return Blocker.STARTED_ALONE if is_only_assumed else Obstacle.HOST_ANSWERS
-        case Obstacle.PROBING_ADDRESS if _may_still_be_stopping(state, group, inputs, now_ns):
-            return Obstacle.PEER_STOPPING
+        case Obstacle.PROBING_ADDRESS:
+            return _find_stop_doubt(state, group, inputs, now_ns) or row.obstacle
         case Obstacle.ADDRESS_ANSWERS if inputs.connectivity is Connectivity.FAILED:
             # A node without connectivity stops probing, so the veto outlasts the replies.
             if now_ns - group.address_probe.peer_answered_ns > VETOED_PROBE_GAP_NS:
@@ -379,16 +379,38 @@ def _find_startup_doubt(state: EngineState, now_ns: int) -> str:
     return ""
 
 
-def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True until a silent, unfenced peer has had enough time to notice its isolation and stop an exclusive group."""
+def _find_stop_doubt(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
+    """Return why the peer may still be running an exclusive group that no probe finds there, or "" (safety.md 12).
+
+    An owner that is unplugged, paused or partitioned is as silent as one without power, and its writes reach the
+    storage when the fault ends. No timeout covers that, so only `unfenced_disk: accept` lets one replace the proof.
+    """
+    if not group.exclusive or inputs.fenced or state.peer.left:
+        return ""
+    if group.ownership.assigned and group.lifecycle.fully_running:
+        return ""  # it has kept running here through a restart of hbcored, so the claim starts nothing
+    is_timed = state.config.fence_method(state.peer.name, group.definition) == "timeout"
+    if inputs.peer is PeerState.ONE_WAY:
+        return "" if is_timed or _has_last_release(state, group) else Obstacle.ONE_WAY
+    if not is_timed:
+        return Obstacle.NEEDS_PROOF
+    return Obstacle.PEER_STOPPING if _may_still_be_stopping(state, group, now_ns) else ""
+
+
+def _has_last_release(state: EngineState, group: Group) -> bool:
+    """True if the peer has released the group since this node last owned or released it.
+
+    A one-way peer's heartbeats may be of any age, so a report that the group has stopped proves nothing by itself: the
+    peer may have accepted this node's release since. Its own release does, because it takes the group back only with a
+    later release or with proof that this node is off.
+    """
+    report = state.peer.group_report(group.wire_id)
+    return report is not None and report.ownership is OwnershipState.RELEASED and report.epoch > group.ownership.epoch
+
+
+def _may_still_be_stopping(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True until the silent peer has had enough time to notice its isolation and stop the group."""
     peer = state.peer
-    if (
-        not group.exclusive
-        or inputs.fenced
-        or peer.state(now_ns) is not PeerState.LOST
-        or group.lifecycle.fully_running
-    ):
-        return False
     silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
     peer_lease = extend_to_deadtime(state.lease, peer.deadtime_ns)
     required_ns = unfenced_takeover_ns(peer_lease, peer.grace_ns, state.config.timing.stop_allowance_ns)

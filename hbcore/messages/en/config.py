@@ -277,8 +277,9 @@ TIMING = {
     "node-not-fenced": "{node} has no fence device, so the cluster cannot make sure that it is off before taking over "
     "its exclusive groups. Add one with `hbctl fence add {node}`",
     "power-loss-timed": "if {node} loses power, {to} starts {group} after about {delay}",
-    "power-loss-unfenced": "if {node} loses power, {to} starts {group} after about {delay}. Without fencing, the group "
-    "must be able to stop within {allowance} (`stop_allowance`)",
+    "power-loss-unfenced": "if {node} loses power, {to} starts {group} after about {delay}, without proof that it has "
+    "stopped (`unfenced_disk: accept`). If {node} is only paused, or cut off and not done stopping within {allowance} "
+    "(`stop_allowance`), both nodes run it",
     "power-loss-fenced": "if {node} loses power, {to} starts {group} once the fence device confirms that {node} is off",
     "power-loss-leader": "if the leader loses power, {group} is down until its service elects a new one",
     "power-loss-no-node": "if {node} loses power, {group} stays down: no other node can run it",
@@ -287,6 +288,8 @@ TIMING = {
     "power-loss-dependent": "if {node} loses power, {group} stays down until the groups that it depends on run again",
     "power-loss-confirm": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. For "
     "automatic failover, add a fence device or a watchdog",
+    "power-loss-confirm-pair": "if {node} loses power, {group} stays down until {node} returns or you run `hbctl fence "
+    "confirm {node}`; to make the failover automatic, add a fence device for each node with `hbctl fence add`",
     "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
     "Automatic failover needs a power fence device, or `stale_data: allow`, which can lose writes",
     "power-loss-drbd-unprotected": "if {node} loses power, {group} stays down until you run `hbctl drbd promote "

@@ -48,8 +48,9 @@ MESSAGES: dict[str, str] = {
     "fence-method-device": "a fence device is configured for {nodes}",
     "fence-method-watchdog": "protected only by the watchdog, which is unsafe for a virtual machine that can be "
     "paused: {nodes}",
-    "fence-method-timeout": "no fence device for {nodes}. After a node failure, exclusive groups fail over without "
-    "proof that they have stopped, which can corrupt data. Run `hbctl fence add {node} AGENT ...`",
+    "fence-method-timeout": "no fence device for {nodes}. After a node failure, groups with `unfenced_disk: accept` "
+    "fail over without proof that they have stopped, which can corrupt data. Other exclusive groups stay down. Run "
+    "`hbctl fence add {node} AGENT ...`",
     "fence-method-manual": "no fence device for {nodes}. After a node failure, exclusive groups stay down until you "
     "run `hbctl fence confirm NODE`. Run `hbctl fence add {node} AGENT ...`",
     "fence-no-exclusive-group": "no group is exclusive, so no node is fenced automatically",

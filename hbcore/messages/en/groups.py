@@ -34,15 +34,10 @@ MESSAGES: dict[str, str] = {
     "group-option-disk-claim": "Disk claim",
     "help-group-disk-claim": "whether a standby holds the group's disks, so that mount, fsck and mkfs fail there",
     "group-option-unfenced-disk": "Unfenced disk",
-    "help-group-unfenced-disk": "whether to refuse a new shared disk in a pair without fencing, or accept that an "
-    "automatic failover can corrupt it",
+    "help-group-unfenced-disk": "whether a pair without fencing waits for proof that the lost node of an exclusive "
+    "group is off, or accepts a takeover after a timeout, which can corrupt the group's data",
     "storage-needs-position": "At the end of the group, this storage would start after {service} and stop before it. "
     "Add `--after {after}` to start it earlier, or `--after {last}` if no service of the group uses it.",
-    "disk-unfenced": "a failover of {group} could corrupt {disk}, because no fence device covers {nodes}. Run `hbctl "
-    "fence add` first, with `--replace` to change a device. Or add or edit the group with `--failover manual`, or with "
-    "`--unfenced-disk accept` to take the risk. The wizard has both under Policy",
-    "disk-unfenced-new-cluster": "a failover could corrupt {disk}, because a new pair has no fencing. Create the "
-    "cluster without this group, then run `hbctl fence add` and `hbctl group add`",
     "group-option-guard": "Guard",
     "help-group-guard": "whether the kernel blocks the addresses of a non-exclusive group when its node's lease "
     "expires. By default, the cluster's setting applies",
@@ -64,8 +59,8 @@ MESSAGES: dict[str, str] = {
     "group-effect-guard-auto": "a hung node loses the address",
     "group-effect-guard-required": "runs only on a node with the guard",
     "group-effect-guard-off": "waits for the address to expire",
-    "group-effect-unfenced-disk-refuse": "a pair needs fencing for a disk",
-    "group-effect-unfenced-disk-accept": "a failover may corrupt the disk",
+    "group-effect-unfenced-disk-refuse": "a pair waits for proof",
+    "group-effect-unfenced-disk-accept": "timed takeover; may corrupt data",
     "group-option-delay": "{option} delay",
     # Other options of `hbctl group`
     "help-group-starts-after": "groups that must be running before this one starts, separated by commas",

@@ -26,8 +26,8 @@ MESSAGES: dict[str, str] = {
     "tui-fencing-none": "{node} has no fence device. Press a to add one.",
     "tui-fencing-method-watchdog": "If it is lost, its watchdog resets it. That is unsafe for a virtual machine that "
     "can be paused.",
-    "tui-fencing-method-timeout": "If it is lost, its exclusive groups fail over without proof that they have stopped, "
-    "which can corrupt data.",
+    "tui-fencing-method-timeout": "If it is lost, its groups with `unfenced_disk: accept` fail over without proof that "
+    "they have stopped, which can corrupt data. Other exclusive groups stay down.",
     "tui-fencing-method-manual": "If it is lost, its exclusive groups stay down until you confirm with F that it "
     "is off.",
     "tui-fencing-method-not-needed": "{node} is a witness. It runs no groups and needs no fence device.",

@@ -167,7 +167,7 @@ def test_generated_units_are_managed_and_gated(servers: list[Container]) -> None
     node1, node2 = servers
     for server in servers:
         server.run(INSTALL_GENERATOR)
-    add_group(servers, r"'systemd:srv-my\x2ddb.mount' systemd:pod --unfenced-disk accept", "pod")
+    add_group(servers, r"'systemd:srv-my\x2ddb.mount' systemd:pod", "pod")
     assert not try_start(node2, "/srv/my-db")
     assert not try_start(node2, "pod")
     node1.run("rm /run/systemd/generator/pod.service")  # as during a reload
@@ -182,7 +182,7 @@ def test_refused_unit_does_not_mount_its_disk_on_a_standby(servers: list[Contain
     node1, node2 = servers
     for server in servers:
         server.run(REQUIRE_MOUNT)
-    add_group(servers, f"{mount} systemd:db --unfenced-disk accept")
+    add_group(servers, f"{mount} systemd:db")
     node2.shut_down()
     node2.boot()
     node2.run("systemctl start wrapper hbcored && ! mountpoint /srv/db")

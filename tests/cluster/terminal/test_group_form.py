@@ -137,7 +137,7 @@ def test_web_site_is_added_by_mouse_then_extended_by_search_and_deleted(tmp_path
 
 @pytest.mark.slow
 @pytest.mark.needs("mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
-def test_tutorial_group_of_four_needs_an_address_a_disk_and_an_accepted_risk(tmp_path: Path) -> None:
+def test_tutorial_group_of_four_needs_only_an_address_and_a_disk(tmp_path: Path) -> None:
     with SharedDisk(tmp_path) as disk:
         with disk.mount_locally() as mount_point:
             init_database(mount_point / "mysql")
@@ -146,12 +146,6 @@ def test_tutorial_group_of_four_needs_an_address_a_disk_and_an_accepted_risk(tmp
                 assert c.run(node, "ln", "-s", str(device), DISK).code == 0
             group_form.open_wizard(tmux)
             tmux.press(*group_form.list_keys("site", VIP, DISK))
-            tmux.shows("─ Add ", "--unfenced-disk", seconds=group_form.APPLY_TIMEOUT_S)
-            assert read_files(c, "haresources") == {""}
-            tmux.press_until("Escape", lambda screen: "Unfenced disk" in screen)
-            tmux.press_until("Down", lambda screen: "> Group check" not in screen)
-            tmux.fill({"Unfenced disk": "accept"})
-            tmux.press("C-r")
             group_form.apply_review(tmux)
             until(lambda: list_groups(c) == {"site": [VIP, "Filesystem", "mysql", "apache2"]}, 90)
             until(lambda: "<title>0 posts</title>" in fetch_page(c, "index.php"), 20)

@@ -61,6 +61,12 @@ def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) 
     return replace(config, groups=tuple(replace(group, takeover_delay_ns=delay_ns) for group in config.groups))
 
 
+def with_timed_takeover(config: ClusterConfig) -> ClusterConfig:
+    """Return the configuration with `unfenced_disk: accept` for every exclusive group."""
+    groups = (replace(group, accepts_unfenced_disk=group.exclusive) for group in config.groups)
+    return replace(config, groups=tuple(groups))
+
+
 def with_watchdog(config: ClusterConfig) -> ClusterConfig:
     """Return the configuration with a watchdog on every node."""
     return replace(config, watchdog="/dev/watchdog")

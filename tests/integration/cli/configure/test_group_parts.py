@@ -112,7 +112,6 @@ def test_storage_behind_a_service_does_not_satisfy_an_earlier_position(place: Pa
 
 
 def test_positional_argument_is_set_by_name(place: Path) -> None:
-    change(place, "group edit web --unfenced-disk accept")
     change(place, "resource add web Filesystem device=/dev/a directory=/a fstype=ext4 --after 192.168.100.100")
     change(place, "resource edit Filesystem directory=/b options=noatime")
     assert " Filesystem::/dev/a::/b::ext4::noatime httpd\n" in read_files(place)[0]
@@ -120,11 +119,9 @@ def test_positional_argument_is_set_by_name(place: Path) -> None:
 
 @pytest.mark.system
 def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(place: Path) -> None:
-    change(place, "group edit web --unfenced-disk accept")
     for name in "ab":
         change(place, f"group edit web --add Filesystem::/dev/{name}::/{name}::ext4 --after {WEB}")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "ambiguous-resource"
-    change(place, "group edit dns --unfenced-disk accept")
     change(place, f"resource add dns Filesystem::/dev/c::/c::ext4 --after {DNS}")
     assert hbctl(place, "resource remove Filesystem")[1]["error"]["code"] == "resource-in-groups"
     services = [load_group(place, index).resources[-1].name for index in (0, 1)]
@@ -134,8 +131,6 @@ def test_resources_of_one_agent_are_removed_by_the_names_that_they_had_together(
         change(place, f"resource remove Filesystem::/dev/{device}")
     for service in services:
         change(place, f"resource enable {service}")
-    for group in ("web", "dns"):
-        change(place, f"group edit {group} --unfenced-disk ''")
     assert read_files(place) == (BASE["haresources"], YAML)
 
 

@@ -241,7 +241,8 @@ def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, .
     assert config.witnesses == witness[1:]
 
 
-def test_new_pair_cannot_have_a_shared_disk(place: Path) -> None:
-    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--service=Filesystem::/dev/sdb1::/srv::ext4", "--json")
-    assert json.loads(result.stdout)["error"]["code"] == "disk-unfenced-new-cluster"
-    assert not (place / "haresources").exists()
+def test_shared_disk_of_a_new_pair_waits_for_proof(place: Path) -> None:
+    result = hbctl("config", "init", str(place), *BASIC_ARGS, "--service=Filesystem::/dev/sdb1::/srv::ext4")
+    assert result.returncode == 0, result
+    config = load_config(place, None).config
+    assert config is not None and config.fence_method("node1") == "manual"
