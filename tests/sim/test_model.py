@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups import address_probe
-from hbcore.engine.policy import ownership_transfer, two_node_table
+from hbcore.engine.policy import ownership_transfer, two_node, two_node_table
 from hbcore.engine.policy.two_node_table import DecisionRow, TableAction
 from hbcore.engine.pulse import leases
 from hbcore.model.heartbeat import Echo, GroupRunState, Heartbeat, OwnershipState
@@ -47,7 +47,7 @@ def asked() -> dict[object, TransitionCache]:
 
 def search_marks(run: SearchSpec) -> list[pytest.MarkDecorator]:
     """Return a search's marks. Two faults take much longer, so `make test-system` has only one such search."""
-    if run.faults <= 1 or (run.topology == "T1" and run.kind == "exclusive"):
+    if run.faults <= 1 or (run.topology == "T1" and run.kind == "exclusive" and not run.is_timed):
         return [pytest.mark.system]
     return [pytest.mark.slow]
 
@@ -61,7 +61,7 @@ def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: di
     result = run.search(asked[run.family])
     assert result.states > 700
     assert {f.gap for f in result.findings} <= run.excused_gaps, format_findings(result)
-    if run.kind != "non-exclusive" and run.faults == 2:
+    if run.is_timed and run.faults == 2:
         assert {"H1", "H4"} <= {f.gap for f in result.findings}, "the search must find the known protection gaps"
 
 
@@ -122,6 +122,10 @@ def disable_claims(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(two_node_table, "NON_OWNER_ROWS", tuple(rows))
 
 
+def skip_proof(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(two_node, "_find_stop_doubt", lambda *_: "")
+
+
 def disable_release_hold_off(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ownership_transfer, "VETO_INTERVAL_NS", -address_probe.ROUND_NS)
 
@@ -149,6 +153,7 @@ ISOLATION_SEARCH = SearchSpec(
     allowed=frozenset({"break management switch", "break interface A", "break interface B"}),
 )
 FROZEN_OWNER_SEARCH = SearchSpec("T1", "non-exclusive", 2, 0, allowed=frozenset({"freeze A", "break interface A"}))
+FROZEN_DATABASE_SEARCH = replace(FROZEN_OWNER_SEARCH, kind="exclusive")
 MUTANTS = {
     "no O2": (
         remove_rows("O2"),
@@ -159,7 +164,8 @@ MUTANTS = {
     "no O4": (remove_rows("O4"), SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "no S4": (ignore_connectivity, SearchSpec("T2", "non-exclusive", 1, 0), "outage"),
     "no S6": (remove_rows("S6"), ISOLATION_SEARCH, "two-apart"),
-    "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
+    "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0, is_timed=True), "two-visible"),
+    "no proof": (skip_proof, FROZEN_DATABASE_SEARCH, "two-apart"),
     "S5 waits": (disable_claims, SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "taken back at once": (disable_release_hold_off, UNHEARD_RELEASE_SEARCH, "restless"),
     "lease without end": (disable_lease_expiry, ISOLATION_SEARCH, "two-apart"),
@@ -269,11 +275,13 @@ def _echo_of_previous_incarnation(echo: Echo) -> Echo:
 REPLAYED_SEARCHES = [
     (
         replace(
-            SearchSpec("T1", "exclusive", 2, 0), allowed=frozenset({"freeze A", "break pair", "break interface A"})
+            SearchSpec("T1", "exclusive", 2, 0, is_timed=True),
+            allowed=frozenset({"freeze A", "break pair", "break interface A"}),
         ),
         {"H1", "H4"},
     ),
-    (SearchSpec("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
+    # Its H1 path needs a takeover that does not wait for the owner to stop.
+    (SearchSpec("T2", "bare", 2, 0, is_timed=True), {"H4"}),
     (replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS), {"H2"}),
 ]
 

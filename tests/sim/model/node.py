@@ -111,6 +111,7 @@ class ModelSettings:
         periodic_probes: Whether nodes also probe the address periodically, as in production. Without these probes, an
             idle pair stays in one state.
         failback: The `auto_failback` setting.
+        is_timed: Whether the group has `unfenced_disk: accept`.
     """
 
     def __init__(
@@ -121,13 +122,15 @@ class ModelSettings:
         has_ping_node: bool = True,
         periodic_probes: bool = False,
         failback: bool = True,
+        is_timed: bool = False,
     ) -> None:
         vip = Resource(VIP, "address", "IPaddr", (), Address(VIP, 24, "eth0"))
         script = Resource("service", "script", "service", policy=ResourcePolicy(monitor_ns=0))
         resources = {"non-exclusive": (vip,), "bare": (script,)}.get(kind, (vip, script))
         self.kind, self.link, self.periodic_probes = kind, device, periodic_probes
         self.exclusive = kind not in ("non-exclusive", "web")
-        self.group = GroupDef("web", NODE_NAMES, resources, self.exclusive)
+        self.group = GroupDef("web", NODE_NAMES, resources, self.exclusive, accepts_unfenced_disk=is_timed)
+        self.waits_for_proof = self.exclusive and not is_timed
         pings = (PING,) if has_ping_node else ()
         links = (LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694),)
         self.config = ClusterConfig("model", NODE_NAMES, links, pings, (self.group,), TIMING, failback)
@@ -141,7 +144,7 @@ class ModelSettings:
     def patch_engine(self) -> Iterator[None]:
         """Patch the engine's module-level probe intervals according to `periodic_probes`.
 
-        An unfenced takeover does not wait for the owner's stop here, which would multiply the states by the ticks of
+        A timed takeover does not wait for the owner's stop here, which would multiply the states by the ticks of
         that wait. tests/unit/engine/test_grace_period.py covers it.
         """
         saved = engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS

@@ -100,8 +100,9 @@ def _format_gap_rows(findings: list[tuple[Record, dict[str, Any]]]) -> list[str]
     """Return a table row with the shortest path for each protection gap, kind of group and verdict."""
     shortest: dict[tuple[str, str, str], tuple[Record, dict[str, Any]]] = {}
     for record, f in sorted(findings, key=lambda item: (item[1]["faults"] + item[1]["heals"], item[1]["ticks"])):
+        kind = record["kind"] + (", timed" if "timed" in record["run"].split() else "")
         if f["gap"]:
-            shortest.setdefault((f["gap"], record["kind"], f["verdict"]), (record, f))
+            shortest.setdefault((f["gap"], kind, f["verdict"]), (record, f))
     return [
         f"| {gap} | {kind} | {record['topology']} | {FINDING_TEXTS[verdict]} | "
         f"{format_path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"

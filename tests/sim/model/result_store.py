@@ -44,7 +44,10 @@ def save_record(run: SearchSpec, result: SearchResult, digest: str, commit: str)
 
 def list_violations(record: Record) -> list[dict[str, Any]]:
     """Return the findings that no protection gap excuses."""
-    gaps = list_excused_gaps(record["kind"], record["faults"], has_ping_node="no-ping" not in record["run"])
+    options = record["run"].split()
+    gaps = list_excused_gaps(
+        record["kind"], record["faults"], has_ping_node="no-ping" not in options, is_timed="timed" in options
+    )
     return [f for f in record["findings"] if f["gap"] not in gaps]
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from tests.sim.model.node import ModelSettings
 from tests.sim.model.pair import PairModel, TransitionCache
-from tests.sim.model.search import Finding, Search, SearchResult
+from tests.sim.model.search import AWAITS_PROOF, Finding, Search, SearchResult
 from tests.sim.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
 from tests.tools.digest import digest_sources
 
@@ -39,6 +39,7 @@ class SearchSpec(Struct, frozen=True):
         has_ping_node: Whether there is a ping node.
         has_neighbors: Whether there are other hosts on the service network.
         failback: The `auto_failback` setting.
+        is_timed: Whether the group has `unfenced_disk: accept`.
         allowed: The names of the events that may occur; None allows all.
     """
 
@@ -52,6 +53,7 @@ class SearchSpec(Struct, frozen=True):
     has_neighbors: bool = True
     failback: bool = True
     allowed: frozenset[str] | None = None
+    is_timed: bool = False
 
     @property
     def name(self) -> str:
@@ -59,7 +61,9 @@ class SearchSpec(Struct, frozen=True):
         parts += (
             ["B-first"] * self.first_node + ["paced"] * self.periodic_probes + ["no-ping"] * (not self.has_ping_node)
         )
-        parts += ["alone"] * (not self.has_neighbors) + ["no-failback"] * (not self.failback)
+        parts += (
+            ["alone"] * (not self.has_neighbors) + ["no-failback"] * (not self.failback) + ["timed"] * self.is_timed
+        )
         if self.allowed is not None:
             parts.append("only: " + ", ".join(sorted(self.allowed)))
         return " ".join(parts)
@@ -67,7 +71,7 @@ class SearchSpec(Struct, frozen=True):
     @property
     def excused_gaps(self) -> frozenset[str]:
         """The protection gaps that this search may find. Any other finding is a defect."""
-        return list_excused_gaps(self.kind, self.faults, has_ping_node=self.has_ping_node)
+        return list_excused_gaps(self.kind, self.faults, has_ping_node=self.has_ping_node, is_timed=self.is_timed)
 
     def build_settings(self, link: str = WIRE) -> ModelSettings:
         """Return the cluster settings. `link` matters only to the simulator's network, not to the engine."""
@@ -77,12 +81,14 @@ class SearchSpec(Struct, frozen=True):
             has_ping_node=self.has_ping_node,
             periodic_probes=self.periodic_probes,
             failback=self.failback,
+            is_timed=self.is_timed,
         )
 
     @property
     def family(self) -> tuple[object, ...]:
         """A key that is equal for searches whose nodes behave the same, so that they can share a cache."""
-        return self.kind, self.first_node, self.periodic_probes, self.has_ping_node, self.has_neighbors, self.failback
+        network = self.has_ping_node, self.has_neighbors
+        return self.kind, self.first_node, self.periodic_probes, *network, self.failback, self.is_timed
 
     def build_pair(self, cache: TransitionCache | None = None) -> PairModel:
         topology = TOPOLOGIES[self.topology]
@@ -126,17 +132,21 @@ class _FailFastSearch(Search):
             raise _ViolationFoundError(next(f for f in self.findings.values() if f.gap == gap))
 
 
-def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozenset[str]:
+def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool, is_timed: bool) -> frozenset[str]:
     """Return the protection gaps that safety.md permits for a search.
 
-    With a ping node and up to two faults, a non-exclusive group never runs twice. An exclusive group, with or without
-    an address, does so only in H1 and H4, and row S7 may block its takeover. A third fault adds H2. Without a ping
-    node, H3 applies instead.
+    An exclusive group, with or without an address, never runs twice. It may wait for proof, or be blocked by row S7.
+
+    With a ping node and up to two faults, a non-exclusive group never runs twice either, and an exclusive one with a
+    timed takeover does so only in H1 and H4. A third fault adds H2. Without a ping node, H3 applies instead.
     """
+    is_exclusive = kind not in ("non-exclusive", "web")
+    if is_exclusive and not is_timed:
+        return frozenset({AWAITS_PROOF, "S7"})
     network_gaps = {"H2"} if faults > 2 else set()
     if not has_ping_node:
         network_gaps = {"H3"}
-    return frozenset(network_gaps | (set() if kind in ("non-exclusive", "web") else {"H1", "H4", "S7"}))
+    return frozenset(network_gaps | ({"H1", "H4", "S7"} if is_exclusive else set()))
 
 
 def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> list[SearchSpec]:
@@ -149,12 +159,15 @@ def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> l
 QUICK_SEARCHES = [
     *build_specs("non-exclusive exclusive bare", 1, 1),
     *build_specs("non-exclusive exclusive bare", 2, 0),
+    SearchSpec("T2", "exclusive", 1, 1, is_timed=True),
+    *build_specs("exclusive bare", 2, 0, is_timed=True),
 ]
 FULL_SEARCHES = [
     *build_specs("non-exclusive exclusive bare", 2, 2),
     *build_specs("non-exclusive exclusive bare", 2, 2, first_node=1),
     *build_specs("non-exclusive exclusive bare", 1, 1, periodic_probes=True),
     *build_specs("non-exclusive", 2, 2, failback=False),
+    *build_specs("exclusive bare", 2, 1, is_timed=True),
     *build_specs("web", 2, 1),
     *build_specs("non-exclusive", 2, 1, has_neighbors=False),
     *build_specs("non-exclusive", 2, 1, has_ping_node=False),

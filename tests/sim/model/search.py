@@ -18,6 +18,7 @@ from tests.sim.model.topology import Reachability
 
 # A protection gap still excuses an overlap that begins this long after the gap closed (3 s, as in
 # tests/support/sim/invariants/checker.py).
+AWAITS_PROOF = "proof"  # excuses an outage of an exclusive group, never two owners
 GAP_LOOKBACK_TICKS = 30
 MAX_SETTLE_TICKS = 400  # an undisturbed pair must repeat a state within this many ticks
 
@@ -210,6 +211,9 @@ class Search:
         if any(self._is_serving(view) and reach.client[n] for n, view in enumerate(views)):
             return "blocked S7" if blocked else ""
         gap = "S7" if blocked else ""
+        has_standby = any(view.row.startswith("S") for n, view in enumerate(views) if healthy[n])
+        if self.pair.settings.waits_for_proof and has_standby and not two_way:
+            gap = AWAITS_PROOF
         if all(healthy) and not state.broken:
             return f"unserved {gap}"
         for n, other in enumerate((views[1], views[0])):

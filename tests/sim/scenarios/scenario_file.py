@@ -7,6 +7,7 @@ The same text always produces the same log, which consists of message codes and 
     without ping guard     features to disable: ping, guard, failback, drbd-protection
     with neighbors         other hosts on eth0 respond too
     with fencing           both nodes have a power fence device
+    with timed-takeover    the exclusive groups have `unfenced_disk: accept`
     scripts 900            the duration of a start or stop, in ms
     disk 50                the duration of a write, in ms
     2.0 boot node2         boot a node at this time, in seconds, instead of at 0
@@ -30,7 +31,7 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Ti
 from tests.support.sim import faults, scenario
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.world import SimLogEntry, SimWorld
-from tests.support.sim.configs import with_fence_devices
+from tests.support.sim.configs import with_fence_devices, with_timed_takeover
 from tests.support.sim.fault_spec import FaultSpec
 from tests.support.sim.invariants.checker import InvariantChecker
 from tests.support.sim.run import boot_machine, build_world
@@ -49,6 +50,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     """
     kinds, devices, disabled, duration_s = ["non-exclusive"], [SERVICE_INTERFACE], set[str](), 30.0
     has_neighbors, has_fencing, agent, disk_latency_ns = False, False, AgentBehavior(), MS
+    is_timed = False
     fault_specs: list[FaultSpec] = []
     boot_times_ns = [0, 0]
     for line_number, line in enumerate(text.splitlines(), 1):
@@ -67,6 +69,8 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     has_neighbors = True
                 case ["with", "fencing"]:
                     has_fencing = True
+                case ["with", "timed-takeover"]:
+                    is_timed = True
                 case ["scripts", ms]:
                     agent = AgentBehavior(int(ms) * MS, int(ms) * MS)
                 case ["disk", ms]:
@@ -85,6 +89,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
     pings = () if "ping" in disabled else (scenario.PING_NODE_IP,)
     config = ClusterConfig("story", NODE_NAMES, links, pings, groups, Timing(), "failback" not in disabled)
+    config = with_timed_takeover(config) if is_timed else config
     supports_guard = ("guard" not in disabled,) * 2
     plan = RunPlan(
         0,

@@ -113,6 +113,12 @@ def _delayed_failover(config: ClusterConfig, rng: RandomStream) -> ClusterConfig
     return with_takeover_delay(config, rng.choice((2, 8)) * SECOND)
 
 
+def _timed_takeover(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
+    """Give most exclusive groups `unfenced_disk: accept`. Related groups may differ in it."""
+    groups = tuple(replace(one, accepts_unfenced_disk=one.exclusive and rng.chance(0.7)) for one in config.groups)
+    return replace(config, groups=groups)
+
+
 def _delayed_failback(config: ClusterConfig, rng: RandomStream) -> ClusterConfig:
     return _change_group(config, rng.choice(config.groups), failback=True, failback_delay_ns=7 * SECOND)
 
@@ -187,4 +193,5 @@ SHAPES: dict[Shape, float] = {
     _second_link: 1.0,
     _untrusted_arp: 1.0,
     _fenced_node_stays_off: 0.5,
+    _timed_takeover: 3.0,
 }

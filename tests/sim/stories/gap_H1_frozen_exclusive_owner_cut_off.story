@@ -1,6 +1,8 @@
 # Protection gaps H1 and H4: the owner of an exclusive group freezes and also loses its NIC. Its host does not answer,
-# so the peer presumes it dead. After resuming, it keeps running the group until it hears the peer.
+# so with `unfenced_disk: accept` the peer presumes it dead. After resuming, it keeps running the group until it hears
+# the peer.
 cluster exclusive
+with timed-takeover
 links eth0
 10.0 freeze node1 for 20
 10.1 interface node1 eth0 silent for 20

@@ -167,7 +167,9 @@ def _draw_config(rng: RandomStream) -> ClusterConfig:
         ]
     )
     pings = (PING_NODE_IP,) if rng.chance(0.85) else ()
-    return ClusterConfig("sim", NODE_NAMES, links, pings, groups, timing, rng.chance(0.75))
+    failback = rng.chance(0.75)
+    groups = tuple(replace(group, accepts_unfenced_disk=group.exclusive and rng.chance(0.4)) for group in groups)
+    return ClusterConfig("sim", NODE_NAMES, links, pings, groups, timing, failback)
 
 
 def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:

@@ -1,7 +1,8 @@
 """Check invariant A: an address answers on at most one node, whichever groups and versions have put it there.
 
 A duplicate is excused if it begins during a protection gap (safety.md 4) or shortly after one. For a non-exclusive
-group, forced quorum on one of the two nodes counts as such a gap (docs/reference/quorum.md).
+group, forced quorum on one of the two nodes counts as such a gap (docs/reference/quorum.md). An exclusive group of a
+pair has no gaps, unless it has `unfenced_disk: accept`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from itertools import combinations
 from typing import TYPE_CHECKING
 
 from hbcore.model.config import SECOND
+from tests.support.sim.invariants.liveness import waits_for_proof
 
 if TYPE_CHECKING:
     from tests.support.sim.cluster.machine import SimMachine
@@ -84,6 +86,8 @@ class AddressChecker:
         group = find_holder(first, ip)
         if any(overlap.group == group and not overlap.until_ns for overlap in world.checker.overlaps):
             return True  # S1 judges its cause and its end
+        if all(waits_for_proof(one.config, find_holder(one, ip)) for one in (first, second)):
+            return False
         gap_ns = max(self._gap_seen_ns, first.resumed_ns, second.resumed_ns)  # a pause is gap H5
         if not _is_exclusive(first, ip) and not _is_exclusive(second, ip):
             gap_ns = max(gap_ns, self._forced_seen_ns[first], self._forced_seen_ns[second])

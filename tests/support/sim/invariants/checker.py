@@ -30,7 +30,8 @@ Random runs of every cluster size add these, through `enable_strict_checks`:
 `HealthObserver` adds R1 and R2: the status shows real obstacles, and advises no refused command (see `explanations`).
 
 Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
-after. The decision table's rows have similar names (S3, S5, S8), but are unrelated.
+after. None excuses one for an exclusive group, unless it has `unfenced_disk: accept`. The decision table's rows have
+similar names (S3, S5, S8), but are unrelated.
 """
 
 from __future__ import annotations
@@ -55,6 +56,7 @@ from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
 from tests.support.sim.invariants.history import WorldHistory
+from tests.support.sim.invariants.liveness import waits_for_proof
 from tests.support.sim.invariants.manual_failover import ManualFailoverChecker
 from tests.support.sim.invariants.ordering import OrderingChecker
 from tests.support.sim.invariants.replication import ReplicationChecker
@@ -253,6 +255,8 @@ class InvariantChecker:
     def _find_protection_gap(self, group: str) -> str:
         """Return a protection gap that applied to the group within the last `aftermath_ns`, or ""."""
         world = self.world
+        if all(waits_for_proof(machine.config, group) for machine in world.machines):
+            return ""
         ungated_gaps: tuple[str, ...] = () if world.can_be_gated[group] else ("H1", "H4")
         for gap in (*ungated_gaps, "H5", "H2", "H3", "H6"):
             seen_ns = max(self._gap_seen_ns.get((gap, scope), 0) for scope in ("", group))
@@ -305,6 +309,9 @@ class InvariantChecker:
             is_unconfirmed = acquired_by != "F1" and not engine.state.peer.heard_ns
             if is_unconfirmed and group.exclusive and not group.lifecycle.is_managed:
                 self._record_violation("S2", group.name, f"claim {acquired_by} by a node that started alone")
+            is_presumed = acquired_by in ("S5", "S8") and not engine.state.peer.left
+            if is_presumed and waits_for_proof(machine.config, group.name) and not group.lifecycle.is_managed:
+                self._record_violation("S2", group.name, f"claim {acquired_by} without proof that the peer is off")
             if self._time_since_pause_ns(machine) < machine.lease.deadtime_ns + machine.lease.claim_ns:
                 # its clock was stopped, so an old silence seems current
                 self._gap_seen_ns["H5", group.name] = world.now

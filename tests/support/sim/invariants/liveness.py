@@ -1,6 +1,6 @@
 """Decide which groups must be served, for checking invariant L1 during a run.
 
-The decision rests on the machines, the network, the agents and the operator's commands. No engine is consulted.
+The decision rests on the machines, the network, the agents and the operator's commands, not on an engine's verdict.
 """
 
 from __future__ import annotations
@@ -75,11 +75,13 @@ class LivenessChecker:
         peer = machine.peer
         if group.takeover_delay_ns or not self.can_run(machine, group) or self._must_await_peer(machine, group):
             return False
+        if waits_for_proof(machine.config, group.name):
+            return not peer.powered and (_can_be_fenced(peer, machine.config) or _is_confirmed_off(peer, machine))
         if not peer.powered:
             return True
         gated = group.is_gated and peer.kernel.supports_guard and peer.kernel.guard_installed
         if peer.paused:
-            return gated or not network.has_ping_node  # it does not respond, so even an exclusive group is taken (H1)
+            return gated or not network.has_ping_node  # it does not respond, so a timed takeover happens too (H1)
         if peer.frozen or peer.pulse_suspended or (peer.pulse_core is None and not peer.restart_pending):
             return gated
         record = self._history.nodes[peer]
@@ -221,6 +223,22 @@ def _takeover_wait_ns(config: ClusterConfig) -> int:
         delay_ns = max(device.delay_ns for device in config.fencing)  # it can cost a turn
         waits_ns.append(lease.grace_ns + turn_ns + (delay_ns and delay_ns + turn_ns))
     return max(waits_ns)
+
+
+def waits_for_proof(config: ClusterConfig, name: str) -> bool:
+    """True if the named group is an exclusive group of a pair that no timeout may take over.
+
+    This repeats `ClusterConfig.fence_method`, so that a mistake there cannot excuse itself.
+    """
+    group = next((one for one in config.groups if one.name == name), None)
+    if group is None or not group.exclusive or config.uses_majority:
+        return False
+    return not group.accepts_unfenced_disk or group.has_manual_failover or not config.nodes_without_fencing
+
+
+def _is_confirmed_off(peer: SimMachine, machine: SimMachine) -> bool:
+    """True if `machine` has an operator's confirmation that the peer is off. Only its engine records that."""
+    return machine.engine is not None and machine.engine.state.peers[peer.name].confirmation is not None
 
 
 def is_serving(machine: SimMachine, group: GroupDef) -> bool:
