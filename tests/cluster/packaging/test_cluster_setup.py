@@ -67,7 +67,7 @@ def test_setup_asks_about_an_unlisted_service_and_a_script_gets_a_warning(admin:
         report = admin.run_json(*setup, "--dry-run", *options)
         return {item["code"] for item in (*report["summary"], *report["findings"].get("node1", ()))}
 
-    assert {"overlap-assumed", "power-loss-unfenced"} <= list_codes()
+    assert {"overlap-assumed", "power-loss-confirm-pair"} <= list_codes()
     assert {"overlap-assumed", "power-loss-timed"} & list_codes("--exclusive", "false") == {"power-loss-timed"}
     admin.answer_questions(setup, ["y", "y"])
     assert not servers[1].status()["groups"][0]["exclusive"]

@@ -24,7 +24,7 @@ from tests.support.engine.majority import (
     run_exclusively,
 )
 from tests.support.sim.cluster.daemon import AgentBehavior
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node
+from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_timed_takeover
 
 PAIR = pytest.param(2, 0, id="two nodes")
 WITNESS = pytest.param(3, 1, id="two and a witness")
@@ -247,7 +247,7 @@ def test_server_that_only_one_node_hears_is_not_presumed_idle() -> None:
 
 
 def test_survivor_starts_its_resources_without_pauses_and_without_the_ping_node() -> None:
-    sim = MajoritySim(with_ping_node(database_config(2)))
+    sim = MajoritySim(with_timed_takeover(with_ping_node(database_config(2))))
     sim.world.network.has_neighbors = True
     sim.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
     sim.node(1).power_off()

@@ -20,7 +20,14 @@ from tests.support.sim.cluster import fence_driver
 from tests.support.sim.cluster.daemon import AgentBehavior
 from tests.support.sim.cluster.fence_driver import POWER_OFF_DELAY_NS
 from tests.support.sim.cluster.world import NetworkNoise
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.configs import (
+    DEVICE,
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_timed_takeover,
+    with_watchdog,
+)
 from tests.support.sim.health_observer import status_of
 from tests.support.sim.network_faults import report_carrier
 
@@ -29,6 +36,7 @@ GRACE_S, PAST_EVERY_DELAY_S = 5, 20
 PAIR, WITNESS, THREE = (
     with_ping_node(database_config(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0))
 )
+TIMED_PAIR = with_timed_takeover(PAIR)
 FENCED = {
     "two nodes": with_fence_devices(PAIR),
     "two and a witness": with_fence_devices(WITNESS),
@@ -171,7 +179,7 @@ def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfi
 @pytest.mark.system
 @pytest.mark.parametrize("stop_s", [0.1, 10])
 def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -> None:
-    sim = settled(PAIR)
+    sim = settled(TIMED_PAIR)
     sim.node(1).agents[DB] = AgentBehavior(stop_ns=int(stop_s * SECOND))
     unplug(sim, 1)
     assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) <= 20
@@ -180,7 +188,7 @@ def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -
 @pytest.mark.system
 def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     """The heartbeats fail long before the owner is isolated."""
-    sim = settled(PAIR)
+    sim = settled(TIMED_PAIR)
     sim.node(1).agents[DB] = AgentBehavior(stop_ns=10 * SECOND)
     sim.partition(1)
     run_exclusively(sim, 18)
@@ -190,8 +198,8 @@ def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
 
 @pytest.mark.system
 def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> None:
-    patient = replace(PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
-    sim = MajoritySim(PAIR, lambda sim: setattr(sim.node(1), "config", patient))
+    patient = replace(TIMED_PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
+    sim = MajoritySim(TIMED_PAIR, lambda sim: setattr(sim.node(1), "config", patient))
     unplug(sim, 1)
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 40)
 
@@ -202,7 +210,7 @@ def test_stop_longer_than_the_allowance_is_reported_until_fencing_is_added() -> 
         assert status is not None
         return any(alarm.code == "stop-slow" for alarm in status.alarms)
 
-    sim = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
+    sim = settled(replace(TIMED_PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
     sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
     assert sim.node(1).run_command("standby", "node1") == ""
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"])

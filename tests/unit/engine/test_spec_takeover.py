@@ -26,6 +26,7 @@ from tests.support.engine.active_active import (
 )
 from tests.support.engine.single_node import owner_node
 from tests.support.engine.two_nodes import VIP, NodeHandle, TwoNodeSim, two_node_config
+from tests.support.sim.configs import with_timed_takeover
 
 pytestmark = pytest.mark.system
 
@@ -176,8 +177,8 @@ def test_e6_death_of_an_idle_peer_causes_no_takeover(exclusive: bool) -> None:
 
 @pytest.mark.parametrize("exclusive", [False, True])
 def test_e6_dead_peers_own_group_is_taken_over(exclusive: bool) -> None:
-    """An exclusive group is too, because a silent host is presumed to be off. This is reported as protection gap H1."""
-    sim = boot_active_active(active_active_config(exclusive))
+    """An exclusive group is too, with `unfenced_disk: accept`. This is reported as protection gap H1."""
+    sim = boot_active_active(with_timed_takeover(active_active_config(exclusive)))
     sim.power_off(1)
     assert wait_placement(sim, {"web", "ftp"}, set(), 20) < TAKEOVER_S[exclusive]
     assert ("H1" in gap_codes(sim, 0, "ftp")) is exclusive
@@ -191,7 +192,10 @@ def test_e6_all_groups_are_taken_over_from_a_dead_peer_that_ran_them_all(exclusi
     wait_placement(sim, {"web", "ftp"}, set())
     sim.run(2)
     sim.power_off(0)
-    assert wait_placement(sim, set(), {"web", "ftp"}, 20) < TAKEOVER_S[exclusive]
+    if exclusive:
+        assert_stays(sim, set(), set(), 20)
+        assert not sim.command(1, "fence", node=A).refused
+    assert wait_placement(sim, set(), {"web", "ftp"}, 20) < TAKEOVER_S[False]
     assert_no_overlap(sim)
 
 
@@ -209,7 +213,7 @@ def test_e6_exclusive_takeover_from_a_host_that_answers_waits_for_confirmation(h
     sim.run(30)
     assert started_groups(sim)[1] == {"web", "ftp"} - blocked_groups
     for name in blocked_groups:
-        assert not_running_reason(sim, 1, name) == "host-answers" and {"H1", "H4"} <= gap_codes(sim, 1, name)
+        assert not_running_reason(sim, 1, name) == "host-answers" and not gap_codes(sim, 1, name)
     sim.power_off(0)
     assert not sim.command(1, "fence", node=A).refused
     assert wait_placement(sim, set(), {"web", "ftp"}) < 3

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running
-from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
+from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node, with_timed_takeover
 
-SHORT, PAIR = build_cluster(3), with_ping_node(database_config(2))
+SHORT, PAIR = build_cluster(3), with_timed_takeover(with_ping_node(database_config(2)))
 
 
 def with_deadtime(config: ClusterConfig, seconds: int) -> ClusterConfig:

@@ -536,6 +536,8 @@ def test_newer_stored_ownership_wins_when_both_nodes_boot() -> None:
     for exclusive in (False, True):
         sim = boot_both(TwoNodeSim(two_node_config(exclusive)))
         sim.power_off(0)
+        sim.run(1)
+        assert not sim.command(1, "fence", node="node1").refused
         sim.until(lambda: sim.vip_owners() == (1,), 20)  # noqa: B023
         sim.run(3)
         sim.power_off(1)

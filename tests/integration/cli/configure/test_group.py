@@ -52,7 +52,8 @@ def test_preview_mentions_exclusivity_only_when_it_changes(place: Path) -> None:
 
     assert change("group", "add", "192.168.100.110", "--name", "shop") == ["power-loss-timed"]
     assert "group-exclusivity" in change("group", "edit", "shop", "--exclusive", "true")
-    assert change("group", "edit", "shop", "--name", "store") == ["power-loss-unfenced", "review-unfenced"]
+    assert change("group", "edit", "shop", "--name", "store") == ["review-unfenced"]
+    assert "power-loss-unfenced" in change("group", "edit", "store", "--unfenced-disk", "accept")
     assert "power-loss-unfenced" in change("config", "set", "deadtime", "4s")  # which depends on it
 
 

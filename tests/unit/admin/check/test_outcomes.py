@@ -12,6 +12,7 @@ WEB = "node1 10.0.0.100\n"
 DB = "node1 db\n"
 DRBD = "node1 drbddisk::r0\n"
 FENCING = "fencing: {node1: {agent: fence_ipmilan}, node2: {agent: fence_ipmilan}}\n"
+TIMED = "groups: {db: {unfenced_disk: accept}}\n"
 
 
 def parse(haresources: str, ha_cf: str = "", yaml: str = "") -> ClusterConfig:
@@ -28,16 +29,23 @@ def parse(haresources: str, ha_cf: str = "", yaml: str = "") -> ClusterConfig:
 @pytest.mark.parametrize(
     ("haresources", "ha_cf", "yaml", "expected"),
     [
-        (WEB + DB, "", "", "timed unfenced"),
+        (WEB + DB, "", "", "timed confirm-pair"),
+        (WEB + DB, "", TIMED, "timed unfenced"),
+        (DB, "watchdog /dev/watchdog\n", "", "confirm-pair"),
+        (DB, "", "fencing: {node2: {agent: fence_ipmilan}}", "confirm-pair"),
+        (DB, "", FENCING + TIMED, "fenced"),
+        (DB, "node node3\n", TIMED, "confirm"),
         (WEB + DB, "", FENCING, "timed fenced"),
         (WEB + DB, "", FENCING + "groups: {10.0.0.100: {runs_with: [db]}}", "fenced fenced"),
         (WEB + DB, "node node3\n", "groups: {10.0.0.100: {starts_after: [db]}}", "dependent confirm"),
         (DB, "node node3\nwatchdog /dev/watchdog\n", "", "timed"),
         (DB, "", "groups: {db: {failover: manual}}", "manual"),
-        (DB, "", "groups: {db: {failover: after 5m}}", "delayed"),
+        (DB, "", "groups: {db: {failover: after 5m}}", "confirm-pair"),
+        (DB, "", "groups: {db: {failover: after 5m, unfenced_disk: accept}}", "delayed"),
         (DRBD, "deadtime 30\n", "", "drbd-unfenced"),
         (DRBD, "", FENCING, "fenced"),
-        (DRBD, "", "groups: {'drbddisk::r0': {stale_data: allow}}", "unfenced"),
+        (DRBD, "", "groups: {'drbddisk::r0': {stale_data: allow}}", "confirm-pair"),
+        (DRBD, "", "groups: {'drbddisk::r0': {stale_data: allow, unfenced_disk: accept}}", "unfenced"),
     ],
 )
 def test_each_group_has_one_outcome(haresources: str, ha_cf: str, yaml: str, expected: str) -> None:
@@ -46,7 +54,7 @@ def test_each_group_has_one_outcome(haresources: str, ha_cf: str, yaml: str, exp
 
 
 def test_sample_timers_give_the_whole_wait_and_its_remedy() -> None:
-    outcome, remedy = list_outcomes(parse("node2 db\n", "keepalive 2\ndeadtime 30\n"))
+    outcome, remedy = list_outcomes(parse("node2 db\n", "keepalive 2\ndeadtime 30\n", TIMED))
     assert {("node", "node2"), ("to", "node1"), ("delay", "97 s")} <= set(outcome.args)
     assert remedy.code == "deadtime-slow"
 

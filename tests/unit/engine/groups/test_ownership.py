@@ -404,6 +404,9 @@ def test_takeover_clears_the_pin_to_the_lost_peer() -> None:
 @pytest.mark.parametrize(("exclusive", "duration_ms"), [(False, 100), (True, 200)])
 def test_claim_on_a_silent_host_is_announced_before_the_takeover(exclusive: bool, duration_ms: int) -> None:
     node = non_owner_node(exclusive)
+    if exclusive:
+        node.run(1000)
+        node.engine.state.peer.confirm_off(node.now, by_device=False)
     while node.group.phase is not GroupPhase.CLAIMING:
         node.run(20)
     start_ns = node.now

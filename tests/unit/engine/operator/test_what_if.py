@@ -15,6 +15,7 @@ from tests.support.sim.configs import (
     with_fence_devices,
     with_ping_node,
     with_takeover_delay,
+    with_timed_takeover,
     with_watchdog,
 )
 
@@ -53,7 +54,7 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
 
 @pytest.mark.system
 def test_unfenced_pair_waits_only_once_for_a_group_and_its_dependent() -> None:
-    config = with_ping_node(build_cluster(2, 2, exclusive_groups=2))
+    config = with_ping_node(with_timed_takeover(build_cluster(2, 2, exclusive_groups=2)))
     first, second = config.groups
     second = replace(second, prefer=first.prefer, runs_with=(first.name,))
     sim = MajoritySim(replace(config, groups=(first, second)))
@@ -64,7 +65,7 @@ def test_unfenced_pair_waits_only_once_for_a_group_and_its_dependent() -> None:
 
 
 def test_unfenced_pair_takes_over_at_the_forecast_time() -> None:
-    config = replace(build_cluster(2, exclusive_groups=1), timing=SLOW_TIMING)
+    config = replace(with_timed_takeover(build_cluster(2, exclusive_groups=1)), timing=SLOW_TIMING)
     (step,) = forecast_from_config(config).values()
     sim = MajoritySim(config)
     sim.world.run(3)

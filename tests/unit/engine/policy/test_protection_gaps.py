@@ -18,6 +18,7 @@ from hbcore.model.config import MS, SECOND, GuardMode, Timing
 from hbcore.model.events import CarrierChanged
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime
 from tests.support.engine.two_nodes import PING, TwoNodeSim, boot_both, two_node_config, web_group
+from tests.support.sim.configs import with_timed_takeover
 
 
 def reported_gaps(sim: TwoNodeSim, number: int, bits: int = 160) -> list[ProtectionGap]:
@@ -62,8 +63,9 @@ CASES: dict[str, tuple[Callable[[], TwoNodeSim], int, list[ProtectionGap], str]]
         "two-node",
     ),
     "no ping node": (lambda: guarded(TwoNodeSim(two_node_config(pings=()))), 160, [("H3", ()), ("H5", ())], "two-node"),
-    "exclusive": (
-        lambda: guarded(TwoNodeSim(two_node_config(exclusive=True))),
+    "exclusive": (lambda: TwoNodeSim(two_node_config(exclusive=True, pings=())), 160, [], "full"),
+    "unfenced_disk: accept": (
+        lambda: guarded(TwoNodeSim(with_timed_takeover(two_node_config(exclusive=True)))),
         160,
         [("H1", ()), ("H2", PING_TARGET_ARGS), ("H4", ()), ("H5", ())],
         "two-node",

@@ -16,7 +16,7 @@ from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
 from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import MajoritySim, database_config, nodes_running, run_exclusively
-from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node
+from tests.support.sim.configs import DEVICE, build_cluster, with_ping_node, with_timed_takeover
 
 FULL_CLUSTER = build_cluster(5, 2, witnesses=1)
 ALL_NODES = FULL_CLUSTER.nodes
@@ -90,9 +90,10 @@ VOTING_PAIR = with_nodes(DATABASE, ALL_NODES[:2], majority=True)
 @pytest.mark.system
 @pytest.mark.parametrize("fault", ["down", "silent"])
 def test_isolated_owner_stops_before_a_peer_in_two_node_mode_takes_over(fault: str) -> None:
-    sim = MajoritySim(VOTING_PAIR)
+    config = with_timed_takeover(VOTING_PAIR)
+    sim = MajoritySim(config)
     sim.world.network.interface_faults[0, DEVICE] = fault
-    assert sim.node(2).hot_restart(replace(VOTING_PAIR, majority=False)) == ""
+    assert sim.node(2).hot_restart(replace(config, majority=False)) == ""
     run_exclusively(sim, 4)
     assert nodes_running(sim) == ["node1"]
     run_exclusively(sim, 20)

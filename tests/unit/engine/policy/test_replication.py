@@ -560,7 +560,7 @@ def test_permission_to_promote_expires_and_never_applies_to_an_inconsistent_disk
     [(False, False), pytest.param(True, False, marks=slow), pytest.param(False, True, marks=slow)],
 )
 def test_allowing_stale_data_makes_the_takeover_automatic(witness: bool, protected: bool) -> None:
-    config = replicated_config(witness=witness, fencing=witness, stale_data=StaleData.ALLOW)
+    config = replicated_config(witness=witness, fencing=witness, stale_data=StaleData.ALLOW, accepts_unfenced_disk=True)
     sim = boot_replicated(config, protected=protected)
     sim.lose(1)
     sim.until(lambda: sim.writers() == [2])

@@ -33,7 +33,7 @@ from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, Owners
 from tests.support.engine.single_node import KNOWN_PEER, PEER_IP, PEER_MAC, SingleNode
 from tests.support.engine.state_cache import cached_state
 from tests.support.engine.two_nodes import NAMES, PING, VIP, two_node_config
-from tests.support.sim.configs import with_fence_devices
+from tests.support.sim.configs import with_fence_devices, with_timed_takeover
 
 GRACE_MS = 2000
 TIMING = Timing(initdead_ns=SECOND, grace_ns=GRACE_MS * MS, fence_delay_ns=500 * MS)
@@ -48,6 +48,7 @@ def pair(*, exclusive: bool = False, no_address: bool = False, takeover_delay_ns
 
 WEB = pair()
 DATABASE = pair(exclusive=True)
+TIMED_DATABASE = with_timed_takeover(DATABASE)
 
 
 def run(node: SingleNode, ms: int, heartbeat: HeartbeatReceived | None = None) -> None:
@@ -500,7 +501,7 @@ def test_exclusive_group_that_kept_running_is_claimed_without_waiting_for_the_pe
 
 
 def test_exclusive_group_is_claimed_without_waiting_for_a_confirmed_peer_to_stop() -> None:
-    node = standby(DATABASE)
+    node = standby(TIMED_DATABASE)
     run(node, 1000)
     assert obstacle(node) == Obstacle.PEER_STOPPING
     confirm_peer_off(node)
@@ -561,7 +562,11 @@ def test_claim_waits_for_the_reply_to_a_ping_sent_after_it_began() -> None:
 
 @pytest.mark.parametrize(
     ("config", "peer_answers", "duration_ms"),
-    [(WEB, False, 100), (WEB, True, 200), (replace(DATABASE, timing=replace(TIMING, stop_allowance_ns=0)), False, 200)],
+    [
+        (WEB, False, 100),
+        (WEB, True, 200),
+        (replace(TIMED_DATABASE, timing=replace(TIMING, stop_allowance_ns=0)), False, 200),
+    ],
     ids=["silent", "answering", "exclusive"],
 )
 def test_claim_is_shortened_only_for_a_non_exclusive_group_on_a_silent_host(
