@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.alarms import make_alarm
 from hbcore.api.schema.base import Message
 from hbcore.api.schema.events import ClusterEvent
 from hbcore.messages.coded_text import coded
+from tests.support.tui import memory_cluster
 from tests.support.tui.pilot import NARROW, running_tui
 from tests.support.tui.shop import lose_first_node, shop_status
 
@@ -57,3 +59,22 @@ async def test_only_the_selected_incident_is_acknowledged() -> None:
         await tui.press("a", "o", "k", "enter")
         await tui.until(lambda: bool(tui.cluster.actions))
         assert [(action.alarm, action.reason) for action, _ in tui.cluster.actions] == [("alarm-disk node3", "ok")]
+
+
+async def test_acknowledgment_that_needs_consent_asks_for_the_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(memory_cluster.LEVEL_BY_VERB, "acknowledge", 4)
+    monkeypatch.setattr("screens.dialogs.confirm.CONFIRM_DELAY_S", 0.0)
+    status = shop_status()
+    group = status.groups[0]
+    alarm = make_alarm("alarm-split-brain", group.name, status.at, group=group.display_name, nodes="node1, node2")
+    async with running_tui(NARROW, replace(status, alarms=[alarm])) as tui:
+        await tui.press("!")
+        await tui.shows("ran on two nodes")
+        await tui.press("a", "o", "k", "enter")
+        await tui.wait_for_preview()
+        await tui.shows(f"Type {group.display_name}")
+        assert tui.cluster.actions == []
+        await tui.press(*group.display_name, "enter", "y")
+        await tui.until(lambda: bool(tui.cluster.actions))
+        ((action, _),) = tui.cluster.actions
+        assert (action.alarm, action.reason) == (f"alarm-split-brain {group.name}", "ok")

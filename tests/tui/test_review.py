@@ -9,7 +9,7 @@ from hbcore.api.requests.config import UndoChange
 from hbcore.api.requests.group import EditGroup
 from hbcore.api.schema.actions import PlannedEffect
 from hbcore.api.schema.base import ApiStruct, Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult, JobStatus
+from hbcore.api.schema.changes import ApplyResult, DraftResult, Hazard, JobStatus
 from hbcore.messages import format_message
 from hbtui.views import validation
 from screens.dialogs.confirm import ConfirmDialog
@@ -127,3 +127,17 @@ async def test_undo_is_not_confirmed_in_advance(monkeypatch: pytest.MonkeyPatch)
         tui.app.screen.action_apply()
         assert (await tui.wait_for_preview()).sent_at is None and len(log.entries) == 1
         assert tui.app.screen.operation.command == UndoChange(id="7")
+
+
+async def test_change_with_a_hazard_needs_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def answer(method: str, params: ApiStruct) -> ApiStruct:
+        hazard = Hazard(message=Message(code="hazard-takeover", text="It can run twice."), name="web")
+        return DraftResult(command="hbctl", files={"hbcore.yaml": ["+failover: auto"]}, hazard=hazard)
+
+    async with running_tui() as tui:
+        monkeypatch.setattr(tui.cluster, "handle_config_request", answer)
+        dialog = confirm_in_advance(tui)
+        await tui.shows("It can run twice.", format_message("tui-plan-type", name="web"))
+        assert dialog.sent_at is None
+        await tui.press(*"web")
+        assert dialog.find_blocker() is None

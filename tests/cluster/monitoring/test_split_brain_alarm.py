@@ -50,6 +50,9 @@ def test_alarm_outlives_the_split_brain_and_a_blackout_until_it_is_acknowledged(
         assert health.code == 2
         print(c.hbctl("node2", "status").out, c.hbctl("node2", "report").out)
 
-        assert c.hbctl("node2", *shlex.split(incident["action"]["command"])[1:]).code == 0
+        advice = shlex.split(incident["action"]["command"])[1:]
+        assert c.hbctl("node2", "alert", "ack").code == c.hbctl("node2", *advice).code == 1
+        assert count_alarms() == 2, "a script that has not consented must not end the alarm"
+        assert c.hbctl("node2", *advice, "--yes").code == 0
         until(lambda: count_alarms() == 0, 60, 0.5)
         until(lambda: c.hbctl("node1", "health").code == 0, 60, 1.0)

@@ -70,7 +70,7 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         c.cut_heartbeats()
         tmux.press_until("!", lambda screen: "Recovery options" in screen)
         assert "██" not in tmux.screen()
-        assert c.hbctl("node1", "alert", "ack", "--reason", REASON, "--yes").code == 0
+        assert c.hbctl("node1", "alert", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
         assert once.code == 1 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out

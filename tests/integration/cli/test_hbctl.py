@@ -131,10 +131,24 @@ def test_equivalent_command_sends_the_same_action(served: ServerThread, action: 
     assert served.cluster.actions == [replace(action, tool="hbctl")], result
 
 
-def test_stale_promotion_needs_yes_without_a_terminal(served: ServerThread) -> None:
-    result = served.hbctl("drbd", "promote", "vip", "--json", stdin="vip\n")
+@pytest.mark.parametrize("line", ["drbd promote vip", "group cleanup vip", "maintenance off", "takeover"])
+@pytest.mark.parametrize("levels", [[4], [2, 4]], ids=["dangerous", "dangerous-after-the-preview"])
+def test_dangerous_plan_of_any_verb_needs_yes_without_a_terminal(
+    served: ServerThread, line: str, levels: list[int]
+) -> None:
+    served.cluster.levels = [*levels, *levels]
+    result = served.hbctl(*line.split(), stdin="vip\n")
+    assert result.returncode == 1 and "node2 is then alone" in result.stderr and "--yes" in result.stderr
+    result = served.hbctl(*line.split(), "--json", stdin="vip\n")
     assert json.loads(result.stdout)["error"]["code"] == "consent-required"
     assert (result.returncode, served.cluster.actions) == (1, [])
+    served.cluster.levels = [4]
+    assert served.hbctl(*line.split(), "--yes").returncode == 0 and len(served.cluster.actions) == 1
+
+
+def test_script_stops_a_group_although_the_plan_changes_after_its_preview(served: ServerThread) -> None:
+    served.cluster.levels = [1, 3]
+    assert served.hbctl("group", "stop", "vip").returncode == 0 and len(served.cluster.actions) == 1
 
 
 def test_list_and_show_print_parts_of_the_status(served: ServerThread) -> None:
@@ -497,6 +511,18 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
 def test_terminal_does_not_prompt_when_no_confirmation_is_needed(served: ServerThread, words: list[str]) -> None:
     code, output = _run_in_terminal(served, words, "", "never")
     assert code == 0 and len(served.cluster.actions) == 1 and "[y/N]" not in output
+
+
+def test_json_on_a_terminal_is_no_consent(served: ServerThread) -> None:
+    code, output = _run_in_terminal(served, ["fence", "confirm", "node2", "--json"], NODE2, "Type")
+    assert (code, served.cluster.actions) == (1, []) and "consent-required" in output
+
+
+def test_dangerous_plan_without_a_subject_is_confirmed_with_the_name_of_the_cluster(served: ServerThread) -> None:
+    served.cluster.levels = [4, 4]
+    name = served.cluster.current_status.cluster
+    code, output = _run_in_terminal(served, ["maintenance", "off"], name, f"Type {name}")
+    assert (code, len(served.cluster.actions)) == (0, 1), output
 
 
 def test_color_is_used_on_a_terminal_unless_no_color_is_set(

@@ -121,6 +121,7 @@ class FakeBackend:
         ]
         self.hang = False
         self.unchanged: Message | None = None
+        self.levels: list[int] = []  # those of the next plans, instead of LEVEL_BY_VERB
         self.capabilities = ABILITIES
 
     def get_status(self) -> ClusterStatus:
@@ -197,7 +198,7 @@ class FakeBackend:
             effects=[] if action.verb == "group-start" else [move],
             warnings=[Message(code="w", text="node2 is then alone")],
             refusal=refusal,
-            level=LEVEL_BY_VERB.get(action.verb, 2),
+            level=self.levels.pop(0) if self.levels else LEVEL_BY_VERB.get(action.verb, 2),
             unchanged=self.unchanged,
             undo_id="aXYZ" if action.verb == "standby" else "",
         )

@@ -49,6 +49,14 @@ def test_legacy_command_sends_the_hbctl_action_under_its_own_name(served: Server
     assert [actor.tool for actor in served.cluster.actors] == [name]
 
 
+@pytest.mark.parametrize("name", ["hb_standby", "hb_takeover"])
+def test_legacy_command_gives_no_consent(served: ServerThread, name: str) -> None:
+    served.cluster.levels = [4]
+    result = run_legacy(served, name)
+    assert (result.returncode, served.cluster.actions) == (1, [])
+    assert "--yes" in result.stderr
+
+
 @pytest.mark.parametrize("words", [["al"], ["node2"], ["all", "local"], ["--yes"]])
 def test_invalid_arguments_print_usage_and_send_nothing(served: ServerThread, words: list[str]) -> None:
     result = run_legacy(served, "hb_standby", *words)

@@ -410,7 +410,7 @@ def test_only_a_confirmed_cleanup_replaces_a_successful_stop(config: ClusterConf
     c.run(13, "group-start")
     assert c.problems(c.first)["group-blocked"] == "critical"
     assert c.second.engine is not None
-    assert c.second.engine.plan(c.second.now, Command(CommandVerb.CLEANUP, group=GROUP)).level == 3
+    assert c.second.engine.plan(c.second.now, Command(CommandVerb.CLEANUP, group=GROUP)).level == 4
     c.first.kernel.services.remove(DB)
     c.run(4, CommandVerb.CLEANUP)
     assert c.hosts == ["node2"]

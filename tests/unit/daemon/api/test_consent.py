@@ -1,0 +1,133 @@
+"""Test which plans of a simulated cluster need consent, and that the backend refuses them without it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.api.analysis.cluster_view import PeerStatus
+from hbcore.api.schema.actions import CONSENT_LEVEL, NAME_LEVEL, Action, ActionPlan
+from hbcore.api.schema.base import ActorInfo
+from hbcore.api.schema.status import ClusterStatus
+from hbcore.daemon.api.backend import DaemonBackend
+from hbcore.daemon.api.peer_clients import PeerClients
+from hbcore.daemon.api.status import build_status
+from hbcore.daemon.api.status_inputs import StatusInputs
+from hbcore.engine.engine import Engine
+from hbcore.history.event_log import EventLog
+from hbcore.model import commands
+from hbcore.model.config import SECOND
+from hbcore.model.events import AlarmsChanged
+from hbcore.model.heartbeat import AlarmFlag
+from tests.support.engine.majority import MajoritySim, database_config
+from tests.support.sim.configs import with_fence_devices
+
+GROUP = "mysqld0"
+
+
+def get_engine(sim: MajoritySim, node: int) -> Engine:
+    engine = sim.node(node).engine
+    assert engine is not None
+    return engine
+
+
+def run_script(sim: MajoritySim, node: int, action: Action) -> ActionPlan:
+    """Send an action as a script without --yes does, and return its plan."""
+
+    def get_status(number: int) -> ClusterStatus:
+        return build_status(get_engine(sim, number), StatusInputs(), sim.node(number).now)
+
+    async def fetch_statuses(names: Collection[str]) -> list[PeerStatus]:
+        return [mock.Mock(PeerStatus, status=get_status(int(name[-1]))) for name in names]
+
+    machine, unused = sim.node(node), mock.Mock()
+    backend = DaemonBackend(
+        get_engine(sim, node),
+        EventLog(machine.name, None, lambda _: None),
+        lambda: get_status(node),
+        machine.send_event,
+        outputs=unused,
+        catalog=unused,
+        peers=mock.Mock(PeerClients, fetch_statuses=fetch_statuses),
+        config_worker=unused,
+        directors=unused,
+        history=unused,
+    )
+    with mock.patch("hbcore.host.clock.now_ns", return_value=machine.now):
+        return asyncio.run(backend.execute_action(replace(action, max_level=NAME_LEVEL), ActorInfo())).plan
+
+
+def lacks_consent(plan: ActionPlan) -> bool:
+    return plan.refusal is not None and plan.refusal.code == "consent-required"
+
+
+def test_engine_and_api_agree_on_the_level() -> None:
+    assert commands.CONSENT_LEVEL == CONSENT_LEVEL
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        Action(verb="group-stop", group=GROUP),
+        Action(verb="group-start", group=GROUP),
+        Action(verb="group-restart", group=GROUP),
+        Action(verb="group-move", group=GROUP, node="node2"),
+        Action(verb="standby", node="node1"),
+        Action(verb="takeover", node="node2"),
+        Action(verb="cleanup", group=GROUP),
+        Action(verb="maintenance-on"),
+        Action(verb="acknowledge", alarm="alarm-lost-node node3"),
+    ],
+    ids=lambda action: action.verb,
+)
+def test_plain_command_runs_in_a_script(action: Action) -> None:
+    assert run_script(MajoritySim(with_fence_devices(database_config())), 2, action).refusal is None
+
+
+@pytest.mark.parametrize(
+    "action",
+    [Action(verb="fence", node="node1"), Action(verb="acknowledge", alarm=f"alarm-split-brain {GROUP}")],
+    ids=lambda action: action.verb,
+)
+def test_dangerous_command_is_refused_in_a_script(action: Action) -> None:
+    sim = MajoritySim(with_fence_devices(database_config()))
+    assert lacks_consent(run_script(sim, 2, action))
+    sim.run(2)
+    assert sim.node(1).powered
+
+
+def test_move_that_gets_the_lost_owner_fenced_needs_consent() -> None:
+    config = with_fence_devices(database_config())
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], takeover_delay_ns=600 * SECOND),)))
+    sim.partition(1)
+    sim.run(2)
+    plan = run_script(sim, 2, Action(verb="group-move", group=GROUP, node="node2"))
+    assert lacks_consent(plan)
+    assert "plan-fence-first" in [effect.message.code for effect in plan.effects if effect.message]
+
+
+def test_only_a_cleanup_with_consent_ends_the_wait_for_a_removed_node() -> None:
+    sim = MajoritySim(database_config())
+    group = get_engine(sim, 3).state.groups[GROUP]
+    group.election.unlisted_node = "node9"
+    assert lacks_consent(run_script(sim, 3, Action(verb="cleanup", group=GROUP)))
+    assert sim.node(2).run_command("cleanup", group=GROUP) == ""  # its plan does not mention node9
+    sim.run(1)
+    assert group.election.unlisted_node == "node9"
+    assert sim.node(3).run_command("cleanup", group=GROUP) == ""
+    sim.run(1)
+    assert group.election.unlisted_node == ""
+
+
+@pytest.mark.parametrize("node", [2, 3])
+def test_cleanup_that_ends_the_alarm_of_a_stray_copy_needs_consent(node: int) -> None:
+    sim = MajoritySim(database_config())
+    lifecycle = get_engine(sim, 3).state.groups[GROUP].lifecycle
+    lifecycle.stray_copies, lifecycle.stray_since_ns = ("mysqld",), sim.node(3).now
+    sim.node(3).send_event(AlarmsChanged(int(AlarmFlag.GROUP)))
+    sim.run(1)
+    assert lacks_consent(run_script(sim, node, Action(verb="cleanup", group=GROUP)))
