@@ -17,7 +17,8 @@ from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import Observation
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 
-FENCE_TASKS = ("reboot", "off", "poweroff")  # the values of `stonith-action`, which name the scheduler's node action
+# The scheduler's node actions for each `stonith-action`. "fence (on)" is omitted: it admits a node to its disks.
+FENCE_TASKS = ("fence (reboot)", "fence (off)", "fence (poweroff)")
 
 
 def raise_level(plan: ActionPlan, action: Action, now: Observation) -> ActionPlan:

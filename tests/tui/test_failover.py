@@ -66,7 +66,7 @@ async def test_acknowledgment_that_needs_consent_asks_for_the_name(monkeypatch: 
     monkeypatch.setattr("screens.dialogs.confirm.CONFIRM_DELAY_S", 0.0)
     status = shop_status()
     group = status.groups[0]
-    alarm = make_alarm("alarm-split-brain", group.name, status.at, group=group.display_name, nodes="node1, node2")
+    alarm = make_alarm("alarm-split-brain", "it ran on two nodes", status.at, group.name)
     async with running_tui(NARROW, replace(status, alarms=[alarm])) as tui:
         await tui.press("!")
         await tui.shows("ran on two nodes")

@@ -59,7 +59,7 @@ def test_fencing_that_is_due_anyway_does_not_make_a_stop_dangerous(c: SteppedClu
 def test_disabling_fencing_needs_consent_while_a_node_waits_for_it(c: SteppedCluster, tmp_path: Path) -> None:
     start_with_fencing(c)
     request, context = (
-        SetSetting(key="stonith-enabled", value="false"),
+        SetSetting(key="stonith-enabled", values=["false"]),
         AdminContext(config_dir=tmp_path, is_pacemaker=True),
     )
     preview = preview_change(request, context)

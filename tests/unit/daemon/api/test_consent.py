@@ -20,7 +20,7 @@ from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.engine.engine import Engine
 from hbcore.history.event_log import EventLog
 from hbcore.model import commands
-from hbcore.model.config import SECOND
+from hbcore.model.config import MANUAL_TAKEOVER
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from tests.support.engine.majority import MajoritySim, database_config
@@ -102,7 +102,7 @@ def test_dangerous_command_is_refused_in_a_script(action: Action) -> None:
 
 def test_move_that_gets_the_lost_owner_fenced_needs_consent() -> None:
     config = with_fence_devices(database_config())
-    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], takeover_delay_ns=600 * SECOND),)))
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], takeover_delay_ns=MANUAL_TAKEOVER),)))
     sim.partition(1)
     sim.run(2)
     plan = run_script(sim, 2, Action(verb="group-move", group=GROUP, node="node2"))
@@ -128,6 +128,7 @@ def test_cleanup_that_ends_the_alarm_of_a_stray_copy_needs_consent(node: int) ->
     sim = MajoritySim(database_config())
     lifecycle = get_engine(sim, 3).state.groups[GROUP].lifecycle
     lifecycle.stray_copies, lifecycle.stray_since_ns = ("mysqld",), sim.node(3).now
-    sim.node(3).send_event(AlarmsChanged(int(AlarmFlag.GROUP)))
+    lifecycle.resources[1].failures = 1
+    sim.node(3).send_event(AlarmsChanged(int(AlarmFlag.GROUP_WARNING)))
     sim.run(1)
     assert lacks_consent(run_script(sim, node, Action(verb="cleanup", group=GROUP)))
