@@ -155,17 +155,19 @@ MESSAGES: dict[str, str] = {
     "help-group-node": "target node (default: chosen by the cluster)",
     "consent-required": "this plan can power off a node or put data at risk, so nothing was changed. To consent, run "
     "the hbctl command in a terminal, without a pipe or --json, or add --yes",
-    "consent-required-for": "Nothing was changed. {hazard} To consent, run the command in a terminal, without a pipe "
-    "or --json, or add --yes.",
-    "hazard-fence": "This can get {node} fenced, which is not known to be off.",
-    "hazard-takeover": "This can start {group} a second time, because it may still be running on {nodes}.",
-    "hazard-unfenced-start": "This can start resources a second time, because they may still be running on {nodes}.",
-    "hazard-confirm-off": "This confirms {nodes} as off. A node that is in fact running can corrupt shared data.",
-    "hazard-forced-version": "This replaces a version of the configuration that another node may still use, so a "
-    "resource can run twice.",
-    "hazard-discard": "This destroys the writes that only {node} has.",
-    "hazard-no-gates": "This lets systemd start the cluster's services on {node}, even while another node runs them.",
-    "hazard-end-alarm": "This ends the alarm that the data of {group} may be corrupted.",
+    "consent-required-for": "{hazard} It was not run. To consent, run it in a terminal, without a pipe or --json, or "
+    "add --yes.",
+    "hazard-fence": "This command can get {node} fenced, which is not known to be off.",
+    "hazard-takeover": "This command can start {group} a second time, because it may still be running on {nodes}.",
+    "hazard-unfenced-start": "This command can start resources a second time, because they may still be running on "
+    "{nodes}.",
+    "hazard-confirm-off": "This command confirms {nodes} as off. If that is wrong, it can corrupt shared data.",
+    "hazard-forced-version": "This command replaces a version of the configuration that another node may still use, so "
+    "it can start a resource twice.",
+    "hazard-discard": "This command destroys the writes that only {node} has.",
+    "hazard-no-gates": "This command lets systemd start the cluster's services on {node}, even while another node runs "
+    "them.",
+    "hazard-end-alarm": "This command ends the alarm that the data of {group} may be corrupted.",
     "cleanup-ends-alarm": "this ends the alarm about a stray copy of {group}, which may have damaged its data",
     "help-fence-node": "full node name or short host name",
     "help-role": "limit this connection to a role; viewer is read-only",
