@@ -187,7 +187,7 @@ def apply_change(
         if not plan.preview.changed:
             return ApplyResult()
         if plan.preview.base != base:
-            if plan.preview.hazard is not None and plan.preview.base.partition(" ")[0] == base:
+            if plan.preview.base.partition(" ")[0] == base.partition(" ")[0]:  # only the hazard differs
                 raise ControlError("state-changed")
             raise ControlError(plan.base_changed_code, name=context.config_dir)
         with _convert_os_errors():
