@@ -814,14 +814,23 @@ class EngineState:
         peer_state = self.peer.state(now_ns)
         if peer_state is PeerState.LEFT:
             return not group.is_owner and not self.peer.is_departure_stale(now_ns)
-        peer_report, deadtime_ns = self.peer.group_report(group.wire_id), self.lease.deadtime_ns
+        deadtime_ns = self.lease.deadtime_ns
         return (
             peer_state in (PeerState.TWO_WAY, PeerState.ONE_WAY)
             and now_ns - self.peer.report_as_of_ns <= min(deadtime_ns, self.peer.deadtime_ns or deadtime_ns)
-            and peer_report is not None
-            and peer_report.ownership is OwnershipState.RELEASED
-            and peer_report.epoch > group.ownership.epoch
+            and self.has_last_release(group)
         )
+
+    def has_last_release(self, group: Group) -> bool:
+        """True if the peer reports a release of the group, of any age, with a higher epoch than this node's.
+
+        It does not count while the peer takes this node for shut down. The peer then has not accepted a heartbeat of
+        this incarnation, and may claim the group back without any further proof (docs/decisions/0003, point 21).
+        """
+        report = self.peer.group_report(group.wire_id)
+        if report is None or self.peer.report.departures:
+            return False
+        return report.ownership is OwnershipState.RELEASED and report.epoch > group.ownership.epoch
 
     @property
     def has_started_alone(self) -> bool:

@@ -259,7 +259,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     proposal: Proposal = Proposal()
     is_handing_over: bool = False  # set by pulse: the daemon has exited for a hot restart
     fence_delay_ms: int = DEFAULT_FENCE_DELAY_NS // MS  # the sender's `Timing.fence_delay_ns`, 0..2**32-1
-    departures: int = 0  # bit N: the last that the sender heard of node number N was a clean shutdown; 0 in a pair
+    departures: int = 0  # bit N: the last that the sender heard of node number N was a clean shutdown
 
     @property
     def macs(self) -> tuple[bytes, ...]:

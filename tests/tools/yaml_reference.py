@@ -184,7 +184,8 @@ def _render_timing_table(timing: Timing) -> str:
         "deadping": "Silence after which a ping node is considered down",
         "grace": "The grace period, at least `deadtime`. A shorter loss of contact causes no fencing, no watchdog "
         f"reset and no stop. A watchdog still resets a hung node after {format_time(WATCHDOG_NS)}",
-        "stop_allowance": "With two nodes and no fencing, how long an isolated owner may take to stop a group. The "
+        "stop_allowance": "For a group with [`unfenced_disk: accept`](#unfenced_disk), how long an isolated owner "
+        "may take to stop it. The "
         f"peer waits for `grace`, this time and a margin (about {round(unfenced_ns / SECOND)} s by default) before it "
         "takes over. `hbctl config check` prints the delay, and a slower stop raises a warning",
         "fence_delay": "With two nodes, the head start that keeps them from "

@@ -130,6 +130,9 @@ def _report_node_settings(conversion: Conversion) -> None:
         conversion.note(source.locate_key("arp_replies"), "export-omitted", setting="arp_replies")
     if config.pair_watchdog:  # Pacemaker fences a hung node even if its host answers
         conversion.note(source.locate_key("pair_watchdog"), "export-omitted", setting="pair_watchdog")
+    for group in config.groups:
+        if group.accepts_unfenced_disk:
+            conversion.note(source.locate_option(group, "unfenced_disk"), "export-omitted", setting="unfenced_disk")
     for name in (*_UNUSED_DIRECTIVES, *_UNUSED_TIMERS):
         for location in (source.locate_directive(name), source.locate_key("timing", name)):
             if location.line:

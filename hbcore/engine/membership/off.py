@@ -132,8 +132,8 @@ def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 
 
 def encode_departures(state: EngineState) -> int:
-    """Return this node's `NodeReport.departures`. In a pair, there is nobody to tell."""
-    return sum(_get_bit(state, peer) for peer in state.peers.values() if peer.left) if len(state.peers) > 1 else 0
+    """Return this node's `NodeReport.departures`. In a pair, only the departed node itself reads it."""
+    return sum(_get_bit(state, peer) for peer in state.peers.values() if peer.left)
 
 
 def is_departure_in_doubt(state: EngineState, peer: PeerView, now_ns: int) -> bool:

@@ -21,6 +21,7 @@ from hbcore.engine.groups.blockers import (
     NOT_STOPPED_BLOCKERS,
     STANDBY_BLOCKERS,
     Blocker,
+    Obstacle,
 )
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
@@ -1368,20 +1369,20 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     args = (("node", node), ("other", other))
     loss = "promote-loses-writes" if blocker == Blocker.REPLICA_STALE else "promote-may-lose-writes"
     steps = [PlanStep("start", group.name, node)]
+    warnings = [(loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)]
+    expected: tuple[tuple[str, str], ...] = ((group.name, node),)
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if (
-        is_silent
-        and other in state.config.fenceable_nodes
-        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
-    ):
-        steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
-    plan = CommandPlan(
-        command,
-        tuple(steps),
-        ((loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)),
-        level=CONSENT_LEVEL,
-        expected=((group.name, node),),
-    )
+    if is_silent and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+        method = state.config.fence_method(other, group.definition)
+        if method == "device":
+            steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
+        elif method == "manual" and not state.uses_majority and not group.is_owner:
+            steps = [
+                PlanStep("blocked", group.name, node, code=Obstacle.NEEDS_PROOF, args=(("previous_owner", other),))
+            ]
+            warnings.append(("promote-awaits-confirmation", args))
+            expected = ()
+    plan = CommandPlan(command, tuple(steps), tuple(warnings), level=CONSENT_LEVEL, expected=expected)
     return _add_homes(state, plan, dict(plan.expected))
 
 

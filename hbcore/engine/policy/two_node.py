@@ -385,27 +385,21 @@ def _find_stop_doubt(state: EngineState, group: Group, inputs: DecisionInputs, n
     An owner that is unplugged, paused or partitioned is as silent as one without power, and its writes reach the
     storage when the fault ends. No timeout covers that, so only `unfenced_disk: accept` lets one replace the proof.
     """
-    if not group.exclusive or inputs.fenced or state.peer.left:
+    if not group.exclusive or inputs.fenced:
         return ""
+    if state.peer.left:
+        return ""  # if it has restarted unheard, it has started alone, and accepts no release (`has_last_release`)
     if group.ownership.assigned and group.lifecycle.fully_running:
         return ""  # it has kept running here through a restart of hbcored, so the claim starts nothing
     is_timed = state.config.fence_method(state.peer.name, group.definition) == "timeout"
     if inputs.peer is PeerState.ONE_WAY:
-        return "" if is_timed or _has_last_release(state, group) else Obstacle.ONE_WAY
+        # Its heartbeats may be of any age, so a report that the group has stopped proves nothing: it may have accepted
+        # this node's release since. Its own release does, because it takes the group back only with another release,
+        # or with proof that this node is off.
+        return "" if is_timed or state.has_last_release(group) else Obstacle.ONE_WAY
     if not is_timed:
         return Obstacle.NEEDS_PROOF
     return Obstacle.PEER_STOPPING if _may_still_be_stopping(state, group, now_ns) else ""
-
-
-def _has_last_release(state: EngineState, group: Group) -> bool:
-    """True if the peer has released the group since this node last owned or released it.
-
-    A one-way peer's heartbeats may be of any age, so a report that the group has stopped proves nothing by itself: the
-    peer may have accepted this node's release since. Its own release does, because it takes the group back only with a
-    later release or with proof that this node is off.
-    """
-    report = state.peer.group_report(group.wire_id)
-    return report is not None and report.ownership is OwnershipState.RELEASED and report.epoch > group.ownership.epoch
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, now_ns: int) -> bool:

@@ -291,10 +291,11 @@ TIMING = {
     "power-loss-confirm-pair": "if {node} loses power, {group} stays down until {node} returns or you run `hbctl fence "
     "confirm {node}`; to make the failover automatic, add a fence device for each node with `hbctl fence add`",
     "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
-    "Automatic failover needs a power fence device, or `stale_data: allow`, which can lose writes",
+    "Automatic failover needs a power fence device. With another proof or `unfenced_disk: accept`, `stale_data: allow` "
+    "gives one too, but can lose writes",
     "power-loss-drbd-unprotected": "if {node} loses power, {group} stays down until you run `hbctl drbd promote "
-    "{group}` on {to}. Automatic failover needs DRBD's fencing settings and a power fence device, or `stale_data: "
-    "allow`, which can lose writes",
+    "{group}` on {to} and, without fencing, `hbctl fence confirm {node}`. Automatic failover needs a power fence "
+    "device, and either DRBD's fencing settings or `stale_data: allow`, which can lose writes",
     "grace-range": "grace {grace} is out of range: use a value from {min} (deadtime) to {max}",
     "fence-delay-range": "fence_delay {delay} is out of range: use a value from {min} to {max} that is longer than "
     "the fence devices need",

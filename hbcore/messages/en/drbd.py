@@ -176,6 +176,8 @@ MESSAGES: dict[str, str] = {
     "promote-not-needed": "the DRBD replica of {group} on {node} needs no confirmation",
     "promote-peer-current": "{other} has a current replica of {group}, and runs it or can start it",
     "plan-fence-first": "{node} is fenced first, unless it is already off",
+    "promote-awaits-confirmation": "the group starts only once {other} is known to be off. Verify that, then run "
+    "`hbctl fence confirm {other}` within ten minutes",
     "promote-loses-writes": "the replica on {node} is outdated. Every write that {other} has acknowledged since "
     "replication stopped will be missing",
     "promote-may-lose-writes": "if {other} acknowledged writes after replication stopped, they will be missing",

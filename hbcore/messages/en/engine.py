@@ -429,8 +429,8 @@ MESSAGES: dict[str, str] = {
     "level-address": "an unreachable node cannot keep a virtual IP",
     "level-two-node": "before a failover, the network is probed to see if the peer still responds",
     "level-none": "nothing prevents two nodes from running a group at the same time",
-    "gap-H1": "no fence device is configured (`fencing` in hbcore.yaml), so the group could run on both nodes if the "
-    "active node is paused, or is isolated and does not stop it in time",
+    "gap-H1": "it is taken over without proof that it has stopped, so the group could run on both nodes if the active "
+    "node is paused, or is isolated and does not stop it in time",
     "gap-H2": "if all direct paths between the nodes fail while both still reach ping target {ping_target}, both "
     "nodes would run the group",
     "gap-H3": "the group's network has no ping node or gateway, so an isolated node would take over: add `ping "

@@ -170,8 +170,8 @@ MESSAGES: dict[str, str] = {
     "overlap-if-yes": "Yes: {outcome}.",
     "overlap-prompt": "Allow two copies for a moment? [y/N]",
     "tui-overlap-title": "Two copies at once?",
-    "overlap-assumed": "two copies of {resources} are assumed to be unsafe, so {group} is exclusive and fails over "
-    "slowly or not at all without fencing. Choose with `--exclusive true|false`, now or in `hbctl group edit {group}`",
+    "overlap-assumed": "two copies of {resources} are assumed to be unsafe, so {group} is exclusive and needs fencing "
+    "to fail over by itself. Choose with `--exclusive true|false`, now or in `hbctl group edit {group}`",
     "overlap-storage": "{group} becomes exclusive, because its `exclusive: false` was set without {resources}",
     "review-fenced": "{group} is exclusive and fenced",
     "review-unfenced": "{group} is exclusive, but not fenced: there is no fence device for {nodes}",

@@ -118,7 +118,8 @@ MESSAGES: dict[str, str] = {
     "remedy-status-not-stopped": "Stop {resource} on {node} if it runs. Otherwise fix its status, or declare "
     "`has_status: false` or `per_node: true` in hbcore.yaml",
     "remedy-why-failback-damped": "When {preferred_node} is stable, run `hbctl group cleanup {group}`",
-    "remedy-stop-slow": "Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
+    "remedy-stop-slow": "Configure fencing, remove `unfenced_disk: accept`, or raise `stop_allowance` under `timing` "
+    "in hbcore.yaml",
     "remedy-status-unusable": "Fix the `status` action of {resource}, or declare `has_status: false` for it in "
     "hbcore.yaml",
     "remedy-pcmk-alarm-monitor-disabled": "Enable the monitor with `pcs resource manage --monitor {group}`",

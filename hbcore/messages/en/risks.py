@@ -25,10 +25,12 @@ MESSAGES: dict[str, str] = {
     "fencing",
     "risk-explanation-manual-failover": "if its node is lost, the group stays down until an operator intervenes",
     # A risk whose explanation includes the fix has no entry here.
-    "risk-fix-no-fencing": "add a fence device for each node with `hbctl fence add`",
+    "risk-fix-no-fencing": "add a fence device for each node with `hbctl fence add`, or remove `unfenced_disk: accept` "
+    "from hbcore.yaml. Make a group without an address exclusive",
     "risk-fix-partition": "add a third node or a witness with `hbctl node add`. A second link (`hbctl link add`) "
     "makes a partition less likely",
-    "risk-fix-hung-node": "add a fence device for each node with `hbctl fence add`",
+    "risk-fix-hung-node": "add a fence device for each node with `hbctl fence add`, or remove `unfenced_disk: accept` "
+    "from hbcore.yaml",
     "risk-fix-paused-vm": "shut a virtual machine down instead of pausing it. Fence devices remove this risk for "
     "exclusive groups, unless the machine is suspended to disk; physical machines do not have it",
     "risk-fix-no-guard": "remove `guard: off` from hbcore.yaml, or load nftables with `modprobe nf_tables`",

@@ -28,8 +28,8 @@ MESSAGES: dict[str, str] = {
     "tui-setting-initdead": "How long a starting node waits for its peers.",
     "tui-setting-deadping": "The silence after which a ping node is considered down.",
     "tui-setting-grace": "A shorter loss of contact causes no fencing, and stops no exclusive group.",
-    "tui-setting-stop-allowance": "With two nodes and no fencing, how long an isolated node may take to stop an "
-    "exclusive group.",
+    "tui-setting-stop-allowance": "With two nodes and no fencing, how long an isolated node may take to stop a group "
+    "that has `unfenced_disk: accept`.",
     "tui-setting-fence-delay": "With two nodes, how long one of them waits so that they do not fence each other. It "
     "must be longer than a fence device needs.",
     "tui-setting-auto-failback": "Whether groups return to their preferred node automatically when it recovers. A "

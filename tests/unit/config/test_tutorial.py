@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.check.preflight import format_problems, problems_to_json, run_preflight
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing
@@ -162,3 +163,14 @@ def test_json_output_lists_the_same_problems(tmp_path: Path) -> None:
     assert (crm["file"], crm["line"], crm["severity"]) == ("ha.cf", 13, "error")
     assert "Pacemaker" in str(crm["text"])
     assert format_problems(problems, "/etc/ha.d/")[0].startswith("/etc/ha.d/")
+
+
+@pytest.mark.parametrize(
+    ("name", "script", "outcome"),
+    [("1-httpd", "httpd", "timed"), ("2-nfs", "httpd", "timed"), ("3-mysql", "mysql", "confirm-pair")],
+)
+def test_only_the_database_waits_for_proof(name: str, script: str, outcome: str, tmp_path: Path) -> None:
+    directory = copy_tutorial(f"{name}/ha.d", tmp_path / "ha.d", script, "Filesystem")
+    config = run_preflight(directory, check_host=False).config
+    assert config is not None
+    assert [problem.code for problem in list_outcomes(config, check_host=False)] == [f"power-loss-{outcome}"]

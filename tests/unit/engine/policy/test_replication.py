@@ -524,6 +524,20 @@ def test_default_policy_needs_a_confirmed_promotion_after_a_power_loss(witness: 
     assert "fenced" in sim.codes(2) and not sim.group(2).replicas[0].confirmed_until_ns
 
 
+def test_promotion_in_a_pair_without_fencing_says_that_it_needs_a_confirmation() -> None:
+    sim = boot_replicated(replicated_config(fencing=False), protected=False)
+    sim.lose(1)
+    sim.until(lambda: sim.blocker(2) == Blocker.REPLICA_UNCONFIRMED)
+    sim.run(SETTLE_S)
+    preview = plan(sim, 2, Command(CommandVerb.DRBD_PROMOTE, group=GROUP))
+    assert "promote-awaits-confirmation" in dict(preview.warnings) and not preview.expected
+    assert sim.node(2).run_command("drbd-promote", group=GROUP) == ""
+    sim.run(SETTLE_S)
+    assert sim.writers() == []
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.until(lambda: sim.writers() == [2])
+
+
 @slow
 @pytest.mark.parametrize("witness", [False, True])
 def test_outdated_replica_is_promoted_on_command_only_while_the_current_one_is_down(witness: bool) -> None:
