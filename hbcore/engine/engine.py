@@ -22,7 +22,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
 from hbcore.engine.membership.off import relay_departures
 from hbcore.engine.membership.peer import PeerLink, PeerView
-from hbcore.engine.operator import planner, postconditions
+from hbcore.engine.operator import deferred_commands, planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import (
     dependents,
@@ -338,6 +338,7 @@ class Engine:
         forced_quorum.update(self.state, now_ns)
         grace.update_timers(self.state, now_ns)
         relay_departures(self.state, now_ns)
+        deferred_commands.advance(self.state, self.pending_commands, now_ns)
         effects += replication.advance(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
         if stalled := self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):

@@ -24,7 +24,7 @@ from hbcore.engine.policy.constraints import ConstraintIndex, PlacementCache
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, ClusterConfig, ConfigVersion
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
-from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
+from hbcore.model.events import CommandReceived, SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import (
     NOT_APPLIED,
     AlarmFlag,
@@ -200,6 +200,7 @@ class EngineState:
         unbound_groups: The groups that may leave their homes. This too is set only for a preview.
         confirmed_homes: By group identity, the version of the home that the peers or an operator have confirmed.
         has_compared_homes: This node has compared homes with a majority since it was installed. It is stored.
+        deferred_commands: By node, the command that goes on once that node has been fenced.
         placement_cache: Set only during one pass over the groups, in which related groups share one placement.
     """
 
@@ -229,6 +230,7 @@ class EngineState:
     unbound_groups: tuple[str, ...] = ()
     confirmed_homes: dict[str, int] = field(default_factory=dict)
     has_compared_homes: bool = False
+    deferred_commands: dict[str, CommandReceived] = field(default_factory=dict)
     placement_cache: PlacementCache | None = None
 
     @property

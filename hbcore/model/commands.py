@@ -94,6 +94,7 @@ class CommandPlan(Struct, frozen=True):
         overrides: The overrides and tombstones that the command writes. They get their version and author then.
         expected: (group, node) placements that are expected once the command has completed.
         returns: The groups that an undo takes back to their earlier node, as changes of their location.
+        fenced_home: The absent home of the command's group, if it is fenced first. Nothing is written until it is off.
     """
 
     command: Command
@@ -105,6 +106,7 @@ class CommandPlan(Struct, frozen=True):
     overrides: tuple[Override, ...] = ()
     expected: tuple[tuple[str, str], ...] = ()
     returns: tuple[StateChange, ...] = ()
+    fenced_home: str = ""
 
     def list_subjects(self, kind: OverrideKind) -> list[str]:
         """Return the subjects for which the plan sets or removes an override of this kind."""

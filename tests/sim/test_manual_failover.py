@@ -89,7 +89,7 @@ def test_group_of_a_missing_owner_waits_for_a_command(topology: str, group: str)
     boot(sim, 1, 3)
     sim.run(25)
     assert sim.owners(group) == []
-    assert sim.node(3).run_command("group-start", "", group) == ""
+    assert sim.node(1).run_command("group-move", "node1", group) == ""
     sim.run(5)
     assert sim.owners(group) == ["node1"]
 
@@ -103,11 +103,11 @@ def test_preview_of_a_takeover_announces_its_fencing(topology: str, group: str) 
     sim.run(2)
     survivor = sim.node(1)
     assert survivor.engine is not None
-    plan = survivor.engine.plan(survivor.now, Command(CommandVerb.START, "", group))
-    assert survivor.run_command("group-start", "", group) == ""
+    plan = survivor.engine.plan(survivor.now, Command(CommandVerb.MOVE, "node1", group))
+    assert survivor.run_command("group-move", "node1", group) == ""
     sim.run(10)
-    announced = sum(step.code == "plan-fence-first" for step in plan.steps)
-    assert announced == sim.checker.counts["fenced"] == int(group == DATABASE)
+    announced = sum(step.code == "plan-power-off" for step in plan.steps)
+    assert announced == sim.checker.counts["fenced"] == 1
 
 
 @pytest.mark.parametrize("failback", [False, True])
@@ -221,7 +221,8 @@ def test_node_that_missed_the_new_home_does_not_outrun_its_replication(wait_s: i
     sim.run(wait_s)
     sim.node(1).power_off()  # its disk says that it is the home
     sim.run(1)
-    assert sim.node(2).run_command("group-start", "", WEB) == ""
+    assert sim.node(2).run_command("fence", "node1") == ""
+    assert sim.node(2).run_command("group-move", "node2", WEB) == ""
     while not sim.owners():
         assert sim.world.now - sim.world.started_ns < 20 * SECOND
         sim.run(0.01)
@@ -349,11 +350,11 @@ def test_owner_that_is_elected_by_its_stored_vote_keeps_the_group_after_a_failed
 
 @pytest.mark.system
 def test_owner_that_sends_only_arp_gives_way_once_the_takeover_is_approved() -> None:
-    sim = MajoritySim(with_takeover_delay(with_ping_node(build_cluster(2)), MANUAL_TAKEOVER))
+    sim = MajoritySim(with_takeover_delay(with_fence_devices(with_ping_node(build_cluster(2))), MANUAL_TAKEOVER))
     sim.world.network.output_dropped.add(sim.node(1).index)
     sim.run(12)
     assert sim.owners() == ["node1"]
-    assert sim.node(2).run_command("group-start", "", WEB) == ""
+    assert sim.node(2).run_command("group-move", "node2", WEB) == ""
     sim.run(8)
     assert sim.owners() == ["node2"]
 
@@ -406,6 +407,6 @@ def test_hung_daemon_of_a_pair_causes_a_takeover_only_with_approval(is_approved:
     sim.run(5)
     assert sim.owners(WEB) == []
     if is_approved:
-        assert sim.node(1).run_command("group-start", "", WEB) == ""
+        assert sim.node(1).run_command("group-move", "node1", WEB) == ""
     sim.run(15)
     assert sim.owners(WEB) == ["node1" if is_approved else "node2"]

@@ -274,6 +274,8 @@ class FailoverTest:
         if is_back and _list_overrides(status, group.name) == pins:
             return
         if pins and (repin := _build_repin(pins[0])):
+            if group.home and not is_back:  # unlike the test's own move, the repin would replace a home that is lost
+                _run_action(self._build_move(group.name, group.node))
             _run_action(repin)
             return
         try:

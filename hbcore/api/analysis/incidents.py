@@ -63,6 +63,7 @@ _FIREWALL_DIAGNOSES = ("link-firewall-in", "link-firewall-out")
 _DEPENDENCY_REASONS = ("why-waits-for-group", "why-follows-group", "why-primary-disabled")
 _CONFIRMATION_REASONS = ("why-waits-for-fencing", "why-unfenced", "why-started-alone", "why-left-blocked")
 _DEFERRED_TAKEOVERS = ("why-home-absent", "why-home-unconfirmed", "why-takeover-scheduled")
+_FAILOVER_CONFIRMATIONS = ("failover-confirm", "failover-confirm-alone")
 # The remedies of these alarms override a protection, on the condition that the lost nodes are off.
 _OVERRIDABLE_IF_OFF = ("alarm-no-majority", "why-vip-answers", "why-still-answers")
 _STEPS_THAT_NEED_QUORUM = ("step-end-maintenance", "step-fix-and-restart")
@@ -837,7 +838,8 @@ class _Narrator:
         for finding in self._findings:
             if is_lost_node_running and finding.code in _OVERRIDABLE_IF_OFF:
                 continue
-            if finding.code in _DEFERRED_TAKEOVERS and (may_be_served or finding.group in self._unstartable_groups):
+            is_foreign = finding.reporter != self._status.node  # its advice works only on the node that gives it
+            if finding.code in _DEFERRED_TAKEOVERS and (may_be_served or is_foreign):
                 continue
             remedy = find_remedy(finding.problem.coded)
             is_repeated = any(remedy == item.text.text or f"`{item.command}`" in remedy for item in actions)
@@ -1017,17 +1019,6 @@ class _Narrator:
         heard.update(item.reporter for item in self._findings if CAUSES[item.kind.cause].scope == "contact")
         return [node for node in self._draft.lost if node not in heard]
 
-    @cached_property
-    def _unstartable_groups(self) -> set[str]:
-        """The groups whose failover awaits an approval that would be refused.
-
-        Either no node could start them, or the responding node has just started, and still waits for their home.
-        """
-        deferred = (item for item in self._findings if item.code in _DEFERRED_TAKEOVERS)
-        blocked = {item.group for item in deferred if get_argument(item.problem.coded, "reason")}
-        awaited = {node.name for node in self._status.nodes if node.contact == "never"}
-        return blocked | {group.name for group in self._status.groups if group.home in awaited}
-
     def _has_sign_of_life(self) -> bool:
         """True if a probe, or a comparison of the nodes' statuses, has found one of the lost nodes running."""
         is_compared = not self._codes.isdisjoint(("split-partition", "split-partial-partition"))
@@ -1112,13 +1103,20 @@ class _Narrator:
         return all(node.contact != "never" for node in self._status.nodes)
 
     def _advise_on_failover(self, lost_nodes: str = "") -> NextAction | None:
-        """Return how to approve a failover, if a group waits for that. `lost_nodes` defaults to the group's home."""
+        """Return the next step toward a failover that waits for an operator. `lost_nodes` defaults to the home."""
         for item in self._findings:
-            if item.code in _DEFERRED_TAKEOVERS and item.group and item.group not in self._unstartable_groups:
-                group = self._cluster.groups[item.group]
-                action = Action(verb="group-start", group=group.name)
-                if node := lost_nodes or (group.home if item.code == "why-home-absent" else ""):
-                    return self._advise("start-group", action=action, node=node, group=group.display_name)
+            if item.code not in _DEFERRED_TAKEOVERS or not item.group or item.reporter != self._status.node:
+                continue
+            group = self._cluster.groups[item.group]
+            lost = lost_nodes or (group.home if item.code == "why-home-absent" else "")
+            advice = get_argument(item.problem.coded, "repair") or ""
+            node = get_argument(advice, "node") or ""
+            if lost and _get_nested_code(advice) == "failover-move":
+                action = Action(verb="group-move", group=group.name, node=node)
+                return self._advise("start-group", action=action, node=lost, group=group.display_name)
+            if _get_nested_code(advice) in _FAILOVER_CONFIRMATIONS and self._may_confirm_off(node):
+                action = Action(verb="fence", node=node, confirm_off=True)
+                return self._advise("confirm-and-move", action=action, node=node, group=group.display_name)
         return None
 
     def _advise_on_silent_nodes(self, kind: str, node: str) -> NextAction:
@@ -1148,10 +1146,14 @@ class _Narrator:
         return self._advise("confirm-off", action=Action(verb="fence", node=node, confirm_off=True), node=node)
 
     def _is_fencing_withheld(self, node: str) -> bool:
-        """True if only a maintenance keeps the node's device from giving the proof, which is safer than a person's."""
+        """True if only a maintenance or a manual failover keeps the node's device from giving the proof.
+
+        That proof is safer than a person's.
+        """
         in_maintenance = any(item.code == "maintenance-owner-lost" and item.node == node for item in self._findings)
+        is_manual = any(self._cluster.groups[item.group].home for item in self._findings if item.group)
         has_device = any(device.node == node and not device.error for device in self._status.fence_devices)
-        return in_maintenance and has_device and node not in self._list_fencing_failures()
+        return (in_maintenance or is_manual) and has_device and node not in self._list_fencing_failures()
 
     # -- Other faults --------------------------------------------------------------------------------------------------
 

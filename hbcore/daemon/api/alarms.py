@@ -38,7 +38,6 @@ from hbcore.engine.groups.resource_state import MonitorFinding
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.operator import planner
 from hbcore.engine.policy import admission, dependents, eligibility, health, home
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, STOPPED_STATES, EngineState
@@ -351,11 +350,7 @@ def _add_blocker_alarm(state: EngineState, group: Group, inputs: StatusInputs, n
     if code == Blocker.UNPROBED and progress.excuses(group.name):
         return
     if f"why-{code}" in ALARMS:
-        args = build_reason_args(state, group, inputs, now_ns)
-        awaits_approval = code in (Blocker.HOME_ABSENT, Blocker.HOME_UNCONFIRMED, Blocker.TAKEOVER_SCHEDULED)
-        if awaits_approval and not planner.can_fail_over(state, group, now_ns):
-            args["reason"] = coded("why-cannot-start-yet")  # the incident then does not advise the approval
-        alarm(f"why-{code}", group.name, **args)
+        alarm(f"why-{code}", group.name, **build_reason_args(state, group, inputs, now_ns))
 
 
 def _add_unknown_state_alarm(

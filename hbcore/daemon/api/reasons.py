@@ -16,6 +16,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator import failover
 from hbcore.engine.policy import delayed_takeover, dependents, eligibility, home, influence, maintenance
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.target_placement import locate_group
@@ -139,6 +140,7 @@ def group_message_args(
         "dependents": _format_groups(state, (other.name for other in influence.list_dependents(state, group))),
         "failover_time": format_time(state.unix_s(delayed_takeover.find_wait_end_ns(state, group, now_ns))),
         "home": home.find_home(state, group, now_ns) or "-",
+        "repair": _advise_on_failover(state, group, now_ns),
         "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
         "checks": abbreviate_names([check.definition.name for check in group.checks.failing]) or "-",
         "ping_target": group.environment.ping_target or "-",
@@ -146,6 +148,22 @@ def group_message_args(
         "mac": format_macs(group.address_probe.foreign_macs) or "-",
         "holder": format_macs(group.address_probe.peer_macs) or "-",
     }
+
+
+def _advise_on_failover(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the next step toward the failover of a group that waits for an operator, as this node would accept it."""
+    name = group.definition.display_name
+    match failover.choose_target(state, group, now_ns) if failover.is_awaited(state, group, now_ns) else None:
+        case str(node) if group.definition.has_manual_failover and not home.find_home(state, group, now_ns):
+            return coded("failover-choose", group=name)
+        case str(node):
+            return coded("failover-move", group=name, node=node)
+        case failover.Refusal(failover.NEEDS_CONFIRMATION, args) if not state.is_witness:  # it may refuse that
+            return coded("failover-confirm", group=name, node=args["node"])
+        case failover.Refusal(failover.STARTED_ALONE, args):
+            return coded("failover-confirm-alone", group=name, node=args["peer"])
+        case _:
+            return coded("failover-later", group=name)
 
 
 def _format_groups(state: EngineState, ids: Iterable[str]) -> str:

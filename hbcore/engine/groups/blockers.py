@@ -146,7 +146,7 @@ START_ONLY_BLOCKERS = frozenset(
 )
 # These can be resolved by moving other groups.
 CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
-# The group stays down until an operator approves a failover, or names a node.
+# The group stays down until its home returns, or an operator names a node with `hbctl group move`.
 APPROVAL_BLOCKERS = frozenset({Blocker.HOME_ABSENT, Blocker.NO_HOME, Blocker.HOME_UNCONFIRMED})
 # A command that makes the node the group's home lifts these.
 HOME_BLOCKERS = APPROVAL_BLOCKERS | {Blocker.NOT_HOME}

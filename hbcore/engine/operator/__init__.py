@@ -9,6 +9,7 @@ A command such as `hbctl standby` does not start or stop resources itself. It pa
 3. `postconditions` verifies that the command has taken effect, so that a client can wait for its result.
 
 `repetition` recognizes a command that is already in force, and verifies its postcondition without executing it.
+`failover` decides whether a group may leave an absent home, and `deferred_commands` waits for the fencing of that.
 `pins` tracks whether a move is still pending. `undo` reads and restores what a command has changed.
 
 `what_if` forecasts the effect of node failures, for `simulate node-loss` and for the plans of fencing and shutdown.

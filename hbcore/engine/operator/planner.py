@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import (
-    APPROVAL_BLOCKERS,
     CONSTRAINT_BLOCKERS,
     FAILURE_BLOCKERS,
     NOT_STOPPED_BLOCKERS,
@@ -28,7 +27,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import off, quorum
 from hbcore.engine.membership.off import Purpose
-from hbcore.engine.operator import maintenance_plans, pins, restart, undo
+from hbcore.engine.operator import failover, maintenance_plans, pins, restart, undo
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.operator.postconditions import VERBS_THAT_END_A_REMOVAL, PendingCommand, is_started_on, track_command
 from hbcore.engine.operator.what_if import forecast_node_loss, warn_of_unhealthy_targets
@@ -65,7 +64,7 @@ from hbcore.model.commands import (
     PlanStep,
 )
 from hbcore.model.effects import LogEvent
-from hbcore.model.events import CommandReceived
+from hbcore.model.events import Actor, CommandReceived
 from hbcore.model.heartbeat import CheckHealth, GroupRunState
 from hbcore.model.override import (
     CleanupOverride,
@@ -91,8 +90,6 @@ PEER_FAILURES_CLEARED = "plan-node-failures-cleared"  # a step for failures that
 FENCE_FIRST = "plan-fence-first"  # a step that the cluster takes because of the command
 NOTHING_TO_CLEAN = "nothing-to-clean"
 CLUSTER_VERBS = (*MAINTENANCE_VERBS, CommandVerb.UNDO)  # without a node or group, these concern the whole cluster
-# The approval of a failover lifts these blockers, or leads to their end.
-FAILOVER_IGNORES = frozenset({Blocker.TAKEOVER_SCHEDULED, Blocker.PEER_NOT_READY, *NOT_STOPPED_BLOCKERS})
 # These cannot succeed without quorum.
 QUORUM_VERBS = (
     CommandVerb.TAKEOVER,
@@ -128,7 +125,8 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
     try:
         if command.verb in QUORUM_VERBS:
             _require_quorum(state, now_ns)
-        plan = _add_consequences(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
+        plan = _guard_homes(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
+        plan = _add_consequences(state, plan, now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
     # Whatever its verb, a command that gets a node fenced is as dangerous as `hbctl node fence`.
@@ -146,11 +144,23 @@ def execute_plan(
 ) -> None:
     """Apply the plan's overrides and fence request, log the command and start tracking it.
 
-    The command is added to `pending_commands` under `event.command_id`. If that table is full, the oldest entry is
-    dropped.
+    A plan that first fences a home applies nothing else: `deferred_commands` submits the command again. The command is
+    added to `pending_commands` under `event.command_id`. If that table is full, the oldest entry is dropped.
     """
-    plan, command = event.plan, event.plan.command
-    actor, stored = event.actor, state.to_stored()
+    plan, stored = event.plan, state.to_stored()
+    if plan.fenced_home:
+        state.deferred_commands[plan.fenced_home] = event
+        _apply_plan(state, CommandPlan(Command(CommandVerb.FENCE, plan.fenced_home, device=True)), event.actor, now_ns)
+    else:
+        _apply_plan(state, plan, event.actor, now_ns)
+    while len(pending_commands) >= MAX_PENDING_COMMANDS:
+        del pending_commands[min(pending_commands)]
+    persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
+    pending_commands[event.command_id] = track_command(state, plan, persist_seq, now_ns)
+
+
+def _apply_plan(state: EngineState, plan: CommandPlan, actor: Actor, now_ns: int) -> None:
+    command = plan.command
     apply_overrides(state.overrides, plan, state.unix_s(now_ns), actor.name or str(actor.uid), actor.reason)
     for subject in plan.list_subjects(HomeOverride):
         if subject in state.groups:
@@ -168,10 +178,6 @@ def execute_plan(
     args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
     code = "asked-power-off" if command.device else f"asked-{command.verb}"
     state.log.append(LogEvent(code, args, "info", LOG_KIND_BY_VERB.get(command.verb, "other"), log_subject, actor))
-    while len(pending_commands) >= MAX_PENDING_COMMANDS:
-        del pending_commands[min(pending_commands)]
-    persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
-    pending_commands[event.command_id] = track_command(state, plan, persist_seq, now_ns)
 
 
 def apply_overrides(overrides: OverrideSet, plan: CommandPlan, now_s: int, by: str, reason: str = "") -> None:
@@ -490,6 +496,47 @@ def _build_home_step(group: str, node: str) -> PlanStep:
     return PlanStep("override", group, node, code="plan-new-home", args=(("node", node),))
 
 
+def _guard_homes(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
+    """Return the plan with what it takes to replace a home that cannot hand its group over, or refuse it.
+
+    Every plan passes through here, so that no command replaces such a home as a side effect.
+    """
+    command = plan.command
+    for name in plan.list_subjects(HomeOverride):
+        group = state.groups[name]
+        if not failover.is_stranded(state, group, now_ns):
+            continue
+        # A move is refused for a DRBD replica that may be stale, so `drbd promote` has to count as well.
+        if name != command.group or not (_is_explicit_move(command) or command.verb is CommandVerb.DRBD_PROMOTE):
+            raise _build_wait_refusal(state, group, now_ns)
+        if refusal := failover.find_proof_refusal(state, group, now_ns):
+            raise CommandRefusedError(refusal.code, **refusal.args)
+        plan = replace(plan, level=CONSENT_LEVEL)
+        if node := failover.find_unproven_home(state, group, now_ns):
+            fencing = _plan_power_off(state, Command(CommandVerb.FENCE, node, device=True), now_ns)
+            moved = {name, *(other.name for other in influence.list_dependents(state, group))}
+            steps = [step for step in fencing.steps if step.kind == "mode" or step.subject not in moved]
+            steps += (step for step in plan.steps if step.code != FENCE_FIRST)
+            plan = replace(plan, steps=tuple(steps), fenced_home=node)
+    return plan
+
+
+def _is_explicit_move(command: Command) -> bool:
+    """True for `hbctl group move GROUP NODE`. One that expires, as in `group test`, is meant to be reversible."""
+    return command.verb is CommandVerb.MOVE and bool(command.node) and not command.duration_s
+
+
+def _build_wait_refusal(state: EngineState, group: Group, now_ns: int) -> CommandRefusedError:
+    """Return the refusal of any other command for a group that only an explicit move can fail over."""
+    return CommandRefusedError("needs-failover", group=group.name, reason=_explain_wait(state, group, now_ns))
+
+
+def _explain_wait(state: EngineState, group: Group, now_ns: int) -> str:
+    if not group.definition.has_manual_failover:
+        return Blocker.TAKEOVER_SCHEDULED
+    return eligibility.find_failover_blocker(state, group, now_ns) or Blocker.HOME_ABSENT
+
+
 # -- Planners, one per command -----------------------------------------------------------------------------------------
 
 
@@ -640,22 +687,27 @@ def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> Command
     """Plan moving groups to the named node (default: this node), as hb_takeover does."""
     node = command.node or state.node_name
     groups = select_takeover_groups(state, command)
-    waiting = [group for group in groups if _needs_failover(state, group, node, now_ns)]
-    elsewhere = [group for group in groups if group in waiting or locate_group(state, group, now_ns) != node]
+    stranded = [group for group in groups if failover.is_stranded(state, group, now_ns)]
+    down = [group for group in groups if group not in stranded and _is_down_elsewhere(state, group, node, now_ns)]
+    elsewhere = [group for group in groups if group in (*stranded, *down) or locate_group(state, group, now_ns) != node]
     if not elsewhere:
         raise CommandRefusedError("nothing-to-take-over", node=node, scope=command.scope)
-    groups_to_move = [group for group in _exclude_followers(elsewhere) if group not in waiting]
+    groups_to_move = [group for group in _exclude_followers(elsewhere) if group not in (*stranded, *down)]
     moves = _plan_pinned_moves(state, command, groups_to_move, node, now_ns)
-    if not waiting:
-        return _require_any_move(moves)
-    failover = _plan_failover(state, command, waiting, node, now_ns)
-    return replace(
-        moves,
-        steps=(*failover.steps, *moves.steps),
-        warnings=(*failover.warnings, *moves.warnings),
-        overrides=(*failover.overrides, *moves.overrides),
-        expected=(*failover.expected, *moves.expected),
+    startable = [group for group in down if influence.find_primary(state, group) not in stranded]
+    starts = _plan_failover(state, command, startable, node, now_ns)
+    blocked = (
+        PlanStep("blocked", group.name, to=node, code=_explain_wait(state, group, now_ns), args=(("node", node),))
+        for group in stranded
     )
+    plan = replace(
+        moves,
+        steps=(*starts.steps, *moves.steps, *blocked),
+        warnings=(*starts.warnings, *moves.warnings),
+        overrides=(*starts.overrides, *moves.overrides),
+        expected=(*starts.expected, *moves.expected),
+    )
+    return _require_any_move(plan)
 
 
 def _plan_pinned_moves(
@@ -741,8 +793,11 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     """Plan moving a group to the named node or, by default, to the best alternative."""
     group = _require_group(state, command)
     location = locate_group(state, group, now_ns)
+    is_awaited = failover.is_awaited(state, group, now_ns)
+    if is_awaited and not _is_explicit_move(command):
+        raise _build_wait_refusal(state, group, now_ns)
     target = command.node or _choose_move_target(state, group, location, now_ns)
-    if _needs_failover(state, group, target, now_ns):
+    if is_awaited or _is_down_elsewhere(state, group, target, now_ns):
         return _plan_failover(state, command, [group], target, now_ns)
     if location == target:
         raise CommandRefusedError("already-on-node", group=group.name, node=target)
@@ -750,8 +805,6 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
 
 
 def _choose_move_target(state: EngineState, group: Group, location: str, now_ns: int) -> str:
-    if _awaits_approval(state, group, now_ns):
-        return _choose_failover_node(state, group, now_ns)
     if home.is_bound(state, group):
         location = home.find_home(state, group, now_ns)
     unbound = home.assume_unbound(state, state.groups)
@@ -816,16 +869,16 @@ def _plan_unpin(state: EngineState, command: Command, now_ns: int) -> CommandPla
 
 
 def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan starting a group that is stopped, has failed, or is waiting for the approval of its failover."""
+    """Plan starting a group that is stopped or has failed. Scripts repeat this command, so it fails nothing over."""
     group = _require_group(state, command)
     if state.is_omitted(group.name):
         raise CommandRefusedError("alarm-change-incomplete", group=group.name)
     location = locate_group(state, group, now_ns)
-    if _awaits_approval(state, group, now_ns):
-        return _plan_failover(state, command, [group], _choose_failover_node(state, group, now_ns), now_ns)
     lifted_stop = Tombstone.of(StopOverride, group.name)
-    if (code := home.find_blocker(state, group, state.node_name, now_ns)) in APPROVAL_BLOCKERS:
-        waiting = PlanStep("blocked", group.name, code=code)  # lifting a stop approves no failover
+    if code := eligibility.find_failover_blocker(state, group, now_ns):
+        if state.is_enabled(group.name):
+            raise _build_wait_refusal(state, group, now_ns)
+        waiting = PlanStep("blocked", group.name, code=code)
         return CommandPlan(command, (waiting,), level=1, overrides=(lifted_stop,))
     if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
         if state.is_enabled(group.name):
@@ -881,69 +934,33 @@ def _build_start_step(state: EngineState, group: Group, targets: Mapping[str, st
     return step
 
 
-def _awaits_approval(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the group should run, and waits for a node that is absent or for an operator to choose one."""
-    if not state.is_enabled(group.name):
-        return False
-    blocker = home.find_blocker(state, group, state.node_name, now_ns)
-    return blocker in APPROVAL_BLOCKERS or now_ns < delayed_takeover.find_wait_end_ns(state, group, now_ns)
-
-
-def _needs_failover(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
-    """True if only `_plan_failover` can take a group with manual failover to `node`, because no owner hands it over."""
-    if not group.definition.has_manual_failover:
-        return False
-    if _awaits_approval(state, group, now_ns):
-        return True
+def _is_down_elsewhere(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if the group should run, is active nowhere, and would need `node` as its new home."""
     is_down = state.is_enabled(group.name) and not find_active_node(state, group, now_ns)
     return is_down and not home.permits(state, group, node, now_ns)
 
 
 def _plan_failover(state: EngineState, command: Command, groups: list[Group], node: str, now_ns: int) -> CommandPlan:
-    """Plan starting groups with a manual or delayed failover, which are down, on `node`."""
-    unbound = home.assume_unbound(state, (group.name for group in groups))
+    """Plan starting groups with a manual or delayed failover on `node`, although no owner hands them over."""
     steps: list[PlanStep] = []
     returns = []
     warnings: list[tuple[str, MessageArgs]] = []
-    ignored = set(FAILOVER_IGNORES)
-    if command.verb is CommandVerb.TAKEOVER:  # the groups that they need come along
-        ignored |= CONSTRAINT_BLOCKERS
+    level = 2
+    ignored = CONSTRAINT_BLOCKERS if command.verb is CommandVerb.TAKEOVER else ()  # the groups they need come along
     for group in groups:
-        if node not in group.definition.prefer:  # a witness reports only that it is not ready, which is ignored here
-            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=Blocker.WITNESS)
-        reason = eligibility.find_blocker(unbound, node, group, now_ns, ignored)
-        if reason == Blocker.STARTED_ALONE:  # unlike the other reasons, it concerns the peer
-            raise CommandRefusedError("why-started-alone", node=node, peer=state.peer.name)
-        if reason:
-            raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=reason)
-        owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
-        steps += (*_forecast_fencing(state, group, owner, now_ns), PlanStep("start", group.name, node))
+        if refusal := failover.find_target_refusal(state, group, node, now_ns, ignored):
+            raise CommandRefusedError(refusal.code, **refusal.args)
         if group.definition.has_manual_failover:
             warnings.append(("failover-may-lose-writes", (("group", group.name), ("node", node))))
-        else:  # a temporary pin ends the delay
+        else:  # a temporary pin ends the delay, and the takeover then gets its usual proof
+            owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
+            steps += _forecast_fencing(state, group, owner, now_ns)
             returns.append(StateChange(SettingKind.LOCATION, group.name, Setting(node)))
+            level = CONSENT_LEVEL if state.needs_off_proof(group) else level
+        steps.append(PlanStep("start", group.name, node))
     expected = tuple((group.name, node) for group in groups)
-    plan = CommandPlan(command, tuple(dict.fromkeys(steps)), tuple(warnings), returns=tuple(returns), expected=expected)
-    return _add_homes(unbound, plan, dict(expected))
-
-
-def can_fail_over(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if some node could start the group if an operator approved its failover now."""
-    unbound = home.assume_unbound(state, [group.name])
-    nodes = group.definition.prefer
-    return not all(eligibility.find_blocker(unbound, node, group, now_ns, FAILOVER_IGNORES) for node in nodes)
-
-
-def _choose_failover_node(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return where a failover starts the group if the operator names no node."""
-    if home.find_blocker(state, group, state.node_name, now_ns) == Blocker.NO_HOME:
-        raise CommandRefusedError("why-no-home", group=group.name)
-    if group.definition.runs_with and (node := state.running_node(group.definition.runs_with[0], now_ns)):
-        return node
-    unbound = home.assume_unbound(state, [group.name])
-    if target := place_groups(unbound, now_ns, Assumptions(started=frozenset({group.name})))[group.name]:
-        return target
-    return state.failback_node(group) if state.is_witness else state.node_name
+    plan = CommandPlan(command, tuple(steps), tuple(warnings), level=level, returns=tuple(returns), expected=expected)
+    return _add_homes(home.assume_unbound(state, (group.name for group in groups)), plan, dict(expected))
 
 
 def _forecast_fencing(state: EngineState, group: Group, owner: str, now_ns: int) -> Iterator[PlanStep]:
@@ -1228,7 +1245,7 @@ def _forecast_unblocked_starts(state: EngineState, lost_node: str, now_ns: int) 
             return False
         if (
             group.frozen
-            or _awaits_approval(state, group, now_ns)
+            or failover.is_awaited(state, group, now_ns)
             or eligibility.find_replica_obstacle(state, group, now_ns)
         ):
             return False

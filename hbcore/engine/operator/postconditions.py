@@ -109,6 +109,9 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
 
 def _find_unmet(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     plan = pending.plan
+    if plan.fenced_home:  # `deferred_commands` fails this record, or replaces it
+        yield _unmet("fence-pending", node=plan.fenced_home)
+        return
     names = {name for name, _ in plan.expected}
     names.update(plan.list_subjects(MaintenanceOverride))
     if plan.command.verb is CommandVerb.UNDO:

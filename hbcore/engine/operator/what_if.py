@@ -43,7 +43,7 @@ def forecast_node_loss(state: EngineState, command: Command, now_ns: int) -> Com
         can_decide = False
     before = place_groups(state, now_ns)
     gone = frozenset(state.config.nodes).difference(survivors)
-    # For a group with manual failover, the forecast names the node that an approval would choose.
+    # For a group with manual failover, the forecast names the best target for a move.
     stranded = [name for name, group in state.groups.items() if find_active_node(state, group, now_ns) in gone]
     targets = place_groups(home.assume_unbound(state, stranded), now_ns, Assumptions(lost=gone))
     forecasts: dict[str, PlanStep] = {}

@@ -13,7 +13,7 @@ from hbcore.model.heartbeat import NodeMode, OwnershipState
 
 
 def is_waiting(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True while this node must leave the group to its lost owner. The pin that `group start` sets ends that."""
+    """True while this node must leave the group to its lost owner. The pin that `group move` sets ends that."""
     if now_ns >= find_wait_end_ns(state, group, now_ns):
         return False
     return not (state.is_move_pending(group) and state.pinned_node(group.name) == state.node_name)

@@ -76,8 +76,12 @@ def _find_cause_or_obstacle(state: EngineState, peer: PeerView, group: Group, no
         return Obstacle.STOPPING
     if cause is not FenceCause.STOP_FAILED and (obstacle := _find_reason_to_spare(state, peer, group, now_ns)):
         return obstacle
-    # With manual failover, a node that is heard may still be sending its last writes. An operator decides its fate.
-    return cause if cause is FenceCause.SILENT or not group.definition.has_manual_failover else ""
+    if not group.definition.has_manual_failover:
+        return cause
+    # A node that has run the group may have writes that no other node has, so an operator decides its fate. That leaves
+    # a silent server that keeps the home waiting only because it has not reported its probe, as after a blackout.
+    is_bystander = state.uses_majority and peer.name not in state.active_nodes(group, now_ns)
+    return cause if cause is FenceCause.SILENT and is_bystander else ""
 
 
 def _find_reason_to_spare(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> str:

@@ -1,7 +1,7 @@
 """Keep a group with `failover: manual` on its *home*, the only node that may run it (docs/decisions/0065).
 
 The home is an override, and acts like a mandatory location constraint in Pacemaker. Only an operator's command replaces
-it (`hbcore.engine.operator.planner`). The engine gives a group its first home, and removes one that has become void.
+it (`hbcore.engine.operator.failover`). The engine gives a group its first home, and removes one that has become void.
 
 A node that was away may have missed a command. It therefore starts the group only after comparing its overrides with
 those of a majority. The home grants no ownership: a start needs the usual proof that the group has stopped elsewhere.

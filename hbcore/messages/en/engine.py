@@ -236,8 +236,8 @@ MESSAGES: dict[str, str] = {
     "why-no-home": "failover is manual, and no node is its home",
     "why-home-unconfirmed": "failover is manual, and {home} cannot ask its peer whether the group has moved",
     "why-takeover-scheduled": "the node that ran it is unreachable. It fails over at {failover_time}",
-    "why-takeover-after-delay": "fails over after the `failover` delay in hbcore.yaml, or now with `hbctl group start "
-    "{group}`",
+    "why-takeover-after-delay": "fails over after the `failover` delay in hbcore.yaml, or now with `hbctl group move "
+    "{group} NODE`",
     "why-change-awaits-nodes": "its new resources wait until the change is applied and probed on {nodes}. A node "
     "that stays unreachable is fenced, or needs `hbctl fence confirm NODE`",
     "why-change-frozen": "its new configuration takes effect when the maintenance ends",
@@ -520,7 +520,6 @@ MESSAGES: dict[str, str] = {
     "plan-restarts-with-primary": "stops first and starts again, because it depends on a group that is interrupted",
     "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back after a wait, to be sure that its preferred node stays up",
-    "why-cannot-start-yet": "no node can start it at present",
     "change-needs-home": "the change stops {group}, which needs to be running to get its home. Revert any edit of "
     "the files with `hbctl config discard`. Then run `hbctl group edit {group} --failover manual`, and repeat the "
     "change",
@@ -554,6 +553,11 @@ MESSAGES: dict[str, str] = {
     "no-two-way-heartbeat": "cannot send the command to {node}: no two-way heartbeat",
     "needs-explicit-move": "{group} has manual failover, and would stay on {node}. First run `hbctl group move "
     "{group} {other}` or `hbctl group stop {group}`",
+    "needs-failover": "this command does not fail {group} over: {reason}",
+    "failover-needs-confirmation": "{node} may still be running {group}, and has no fence device. Make sure that it is "
+    "off, run `hbctl fence confirm {node}`, and repeat this command",
+    "failover-home-not-lost": "{node} may be running {group}, and has only just become unreachable or is still in "
+    "contact with other nodes. Try again in a few seconds, or on another node",
     "needs-standby": "{group} has manual failover, and would stay on {node}. Run `hbctl standby {node}` while it is "
     "serving, or `hbctl group stop {group}`",
     "no-other-node": "cannot move {group} to {other}: {reason}. To stop it: `hbctl group stop {group}`",
@@ -640,6 +644,11 @@ MESSAGES: dict[str, str] = {
     "command-superseded": "the command for {subject} was superseded by a later command or a failover",
     "fence-pending": "{node} is not confirmed off yet",
     "fence-device-failed": "{node} could not be fenced: {error}",
+    "failover-fence-failed": "{node} could not be fenced: {error}. If you have verified that it is off, run `hbctl "
+    "fence confirm {node}`, and repeat this command",
+    "failover-home-returned": "{node} is sending heartbeats after its fencing",
+    "failover-state-changed": "{group} can no longer start as planned, although {node} was fenced. Repeat this command",
+    "failover-abandoned": "{group} was not failed over, and its home is unchanged",
     "fence-disproved": "{node} is not off: its heartbeats were received after the confirmation",
     "standby-by": "put in standby by {by}",
     "standby-because": "put in standby by {by}: {reason}",

@@ -48,7 +48,7 @@ MESSAGES: dict[str, str] = {
     "group-effect-failback-manual": "stays where a failover has put it",
     "group-effect-failback-after": "moves back after a delay",
     "group-effect-failover-auto": "as soon as that is safe",
-    "group-effect-failover-manual": "down until you start it elsewhere",
+    "group-effect-failover-manual": "down until you move it",
     "group-effect-failover-after": "first waits for its node to return",
     "group-effect-exclusive-true": "waits until its lost node is off",
     "group-effect-exclusive-false": "fails over at once; may overlap",

@@ -161,6 +161,7 @@ MESSAGES: dict[str, str] = {
     "step-restore-or-fence": "Restore the heartbeats of {node}. Only if it has hung, fence it",
     "step-await-fencing": "Wait until the fence device confirms that {node} is off",
     "step-start-group": "Bring back {node}, or start {group} without it",
+    "step-confirm-and-move": "Bring back {node}, or make sure that it is off, confirm that, and then move {group}",
     "step-start-or-resume": "Start {node}, or end the maintenance so that another node takes over {group}",
     "step-fix-stop": "Find out why {resource} failed to stop on {node}",
     "step-stop-and-rejoin": "Fix the stop of {group} on {node}, then start hbcored there",

@@ -27,10 +27,17 @@ MESSAGES: dict[str, str] = {
     "and the cluster was not changed while {node} was down",
     "remedy-why-node-list-differs": "If this node is still a member and {peer} is off: `hbctl fence confirm {peer}`",
     "remedy-why-timing-unconfirmed": "Restore the heartbeats or, if {peer} is off: `hbctl fence confirm {peer}`",
-    "remedy-why-home-absent": "To fail over now: `hbctl group start {group}`",
-    "remedy-why-home-unconfirmed": "If {home} has the latest data: `hbctl group start {group}`",
-    "remedy-why-no-home": "Name the node with the latest data: `hbctl group move {group} NODE`",
-    "remedy-why-takeover-scheduled": "To fail over now: `hbctl group start {group}`",
+    "remedy-why-home-absent": "{repair}",
+    "remedy-why-home-unconfirmed": "{repair}",
+    "remedy-why-no-home": "{repair}",
+    "remedy-why-takeover-scheduled": "{repair}",
+    "failover-move": "To continue with the data on {node}: `hbctl group move {group} {node}`",
+    "failover-choose": "Name the node with the latest data: `hbctl group move {group} NODE`",
+    "failover-confirm": "To fail over, make sure that {node} is off, and run `hbctl fence confirm {node}`. Then run "
+    "`hbctl group move {group} NODE`",
+    "failover-confirm-alone": "Start hbcored on {node} if you can. If it is off, and the cluster was not changed while "
+    "it was alone, run `hbctl fence confirm {node}`. Then run `hbctl group move {group} NODE`",
+    "failover-later": "A failover takes `hbctl group move {group} NODE` on a server",
     "remedy-why-waits-for-fencing": "Verify that it is off, then run `hbctl fence confirm {previous_owner}`",
     "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
     "remedy-maintenance-owner-lost": "Start hbcored on {node}. For a failover, fence it or confirm that it is off, "

@@ -128,7 +128,9 @@ def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster
         until(lambda: "why-home-absent" in alarms(c, "node2"))
         time.sleep(2)
         assert group_status(c, "node3")["node"] is None
-        result = c.hbctl("node3", "group", "start", "192.168.100.100")
+        assert c.hbctl("node2", "group", "start", "192.168.100.100", "--yes").code == 1
+        assert c.hbctl("node2", "fence", "confirm", "node1", "--yes").code == 0
+        result = c.hbctl("node3", "group", "move", "192.168.100.100", "node2", "--yes")
         assert result.code == 0, result
         c.wait_served(by="node2")
         assert "why-home-absent" not in alarms(c, "node2")

@@ -94,6 +94,6 @@ def test_database_of_a_missing_owner_waits_for_a_command() -> None:
         assert (c.starts(), c.fence_count()) == (["node1", "node2"], 0)
         assert c.hbctl("node1", "health").code == 2
         assert "why-home-absent" in alarms(c, "node1")
-        result = c.hbctl("node3", "group", "start", VIP, "--yes")
+        result = c.hbctl("node3", "group", "move", VIP, "node1", "--yes")
         assert result.code == 0, result
         c.wait_serving("node1")

@@ -159,7 +159,7 @@ FIELDS: dict[type, FieldSpec] = {
     EngineState: _field_spec(
         constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
         " alarm_flags unverified_replicas damped_on_peers placement_cache"
-        " unbound_groups confirmed_homes has_compared_homes",
+        " unbound_groups confirmed_homes has_compared_homes deferred_commands",
         custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),

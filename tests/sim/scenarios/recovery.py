@@ -10,6 +10,7 @@ from collections.abc import Callable
 from hbcore.engine.groups.blockers import APPROVAL_BLOCKERS, CONSTRAINT_BLOCKERS, HOME_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.operator import failover
 from hbcore.engine.policy import eligibility, home
 from hbcore.engine.policy.influence import find_primary, is_avoided
 from hbcore.model.commands import CommandVerb
@@ -207,6 +208,12 @@ def _fetch(machine: SimMachine, group: Group) -> None:
     assert machine.engine is not None
     state = machine.engine.state
     refusal = machine.run_command(CommandVerb.MOVE, machine.name, group.name)
+    absent = failover.find_absent_home(state, group, machine.now)
+    if refusal == failover.NEEDS_CONFIRMATION and not any(
+        peer.powered for peer in machine.peers if peer.name == absent
+    ):
+        machine.run_command(CommandVerb.FENCE, absent)  # the next call repeats the move
+        return
     primary = find_primary(state, group).name
     node = state.running_node(primary, machine.now)
     if not refusal or not group.definition.runs_with or node not in state.peers:

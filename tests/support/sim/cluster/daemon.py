@@ -16,7 +16,7 @@ from msgspec import Struct
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import EDITED_HERE, SCRIPT_MISSING
-from hbcore.model.commands import Command
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
@@ -189,7 +189,10 @@ class SimDaemon:
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
             self.machine.world.checker.on_command(self.machine, command)
-            self.machine.world.checker.manual_failover.on_plan(plan)
+            if plan.fenced_home:
+                fence = Command(CommandVerb.FENCE, plan.fenced_home, device=True)
+                self.machine.world.checker.on_command(self.machine, fence)
+            self.machine.world.checker.manual_failover.on_plan(self.machine, plan)
             self._command_id += 1
             self.send_events(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         return plan.refused

@@ -28,12 +28,15 @@ def boot_pair(takeover_ns: int = MANUAL_TAKEOVER) -> TwoNodeSim:
 
 
 @pytest.mark.parametrize(("takeover_ns", "final_owner"), [(MANUAL_TAKEOVER, 1), (300 * SECOND, 0)])
-def test_start_command_ends_the_wait(takeover_ns: int, final_owner: int) -> None:
+def test_move_ends_the_wait_and_start_does_not(takeover_ns: int, final_owner: int) -> None:
     sim = boot_pair(takeover_ns)
     sim.power_off(0)
     sim.run(5)
     assert sim.vip_owners() == ()
-    plan = sim.command(1, "group-start", "", "web")
+    assert sim.command(1, "group-start", "", "web").refused == "needs-failover"
+    if takeover_ns == MANUAL_TAKEOVER:
+        assert not sim.command(1, "fence", "node1").refused
+    plan = sim.command(1, "group-move", "node2", "web")
     assert (plan.refused, plan.expected) == ("", (("web", "node2"),))
     sim.until(lambda: sim.vip_owners() == (1,), seconds=2)
     sim.boot(0)
@@ -43,9 +46,13 @@ def test_start_command_ends_the_wait(takeover_ns: int, final_owner: int) -> None
 
 
 @pytest.mark.parametrize(
-    ("takeover_ns", "code"), [(MANUAL_TAKEOVER, "why-home-absent"), (300 * SECOND, "why-takeover-scheduled")]
+    ("takeover_ns", "code", "advice"),
+    [
+        (MANUAL_TAKEOVER, "why-home-absent", "hbctl fence confirm node1"),
+        (300 * SECOND, "why-takeover-scheduled", "hbctl group move web node2"),
+    ],
 )
-def test_incident_names_the_command_that_ends_the_wait(takeover_ns: int, code: str) -> None:
+def test_incident_names_the_command_that_ends_the_wait(takeover_ns: int, code: str, advice: str) -> None:
     sim = boot_pair(takeover_ns)
     sim.power_off(0)
     sim.run(2)
@@ -54,7 +61,7 @@ def test_incident_names_the_command_that_ends_the_wait(takeover_ns: int, code: s
     status = build_status(engine, StatusInputs(), sim.now)
     (alarm,) = (candidate for candidate in status.alarms if candidate.subject == "web")
     assert (alarm.code, alarm.severity) == (code, "critical")
-    assert check_incidents(status)[0].action.command == "hbctl group start web"
+    assert check_incidents(status)[0].action.command == advice
 
 
 def test_returning_owner_starts_the_waiting_group() -> None:
@@ -114,7 +121,7 @@ def test_node_that_reboots_alone_does_not_take_over_a_manual_group() -> None:
 
 
 @pytest.mark.system
-def test_majority_waits_for_a_start_command_from_any_node() -> None:
+def test_majority_waits_for_a_move_from_any_node() -> None:
     sim = MajoritySim(with_takeover_delay(build_cluster(5, witnesses=1)))
     sim.node(4).power_off()
     sim.node(1).power_off()
@@ -123,7 +130,9 @@ def test_majority_waits_for_a_start_command_from_any_node() -> None:
     sim.node(4).boot()
     sim.run(5)
     assert sim.owners() == [], "a node that was off must wait too"
-    assert sim.node(5).run_command("group-start", "", "httpd0") == ""
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.run(1)
+    assert sim.node(5).run_command("group-move", "node2", "httpd0") == ""
     sim.run(1)
     assert sim.owners() == ["node2"]
     assert sim.node(2).run_command("standby", "node2") == ""

@@ -86,7 +86,7 @@ class Chain:
         engine = get_engine(self.standby)
         plan = engine.plan(self.standby.now, Command(verb, node, group))
         assert plan.refused == ""
-        self.checker.manual_failover.on_plan(plan)
+        self.checker.manual_failover.on_plan(self.standby, plan)
         self.standby.send_event(CommandReceived(1, plan, Actor(0, name="root")))
         self.world.run(0.01)
         return engine.pending_commands[1]

@@ -48,6 +48,11 @@ def command(sim: MajoritySim, number: int, verb: str, node: str = "", group: str
     sim.run(3)
 
 
+def fail_over(sim: MajoritySim, number: int, absent: str, target: str, group: str = WEB) -> None:
+    command(sim, number, "fence", absent, "")
+    command(sim, number, "group-move", target, group)
+
+
 def get_engine(sim: MajoritySim, number: int) -> Engine:
     engine = sim.node(number).engine
     assert engine is not None
@@ -80,7 +85,7 @@ def test_shutdown_unpin_stop_and_start_keep_the_home(nodes: int) -> None:
     command(sim, 1, "group-start")
     assert_waits(sim, 1, "why-home-absent")
     status = build_status(get_engine(sim, 1), StatusInputs(), sim.node(1).now)
-    assert check_incidents(status)[0].action.command == f"hbctl group start {WEB}"
+    assert check_incidents(status)[0].action.command == f"hbctl group move {WEB} node1"
     sim.node(2).power_off()
     boot(sim, 2)
     sim.run(4)
@@ -109,7 +114,7 @@ def test_rebuilt_home_needs_a_command_that_names_a_node(nodes: int) -> None:
     for number in range(1, nodes + 1):
         assert_waits(sim, number, "why-no-home")
     assert not sim.node(2).kernel.services
-    assert sim.node(1).run_command("group-start", "", WEB) == "why-no-home"
+    assert sim.node(1).run_command("group-start", "", WEB) == "needs-failover"
     command(sim, 1, "group-move", "node2")
     assert sim.owners() == ["node2"]
 
@@ -146,18 +151,19 @@ def test_group_is_not_new_after_every_node_has_lost_its_state_file(nodes: int) -
     assert sim.owners() == ["node2"]
 
 
-@pytest.mark.parametrize("verb", ["group-start", "takeover"])
-def test_home_of_a_pair_that_boots_alone_needs_a_command(verb: str) -> None:
+def test_home_of_a_pair_that_boots_alone_needs_a_command() -> None:
     sim = start_on_node2(2)
     sim.node(2).power_off()
     sim.run(2)
-    command(sim, 1, verb)
+    fail_over(sim, 1, "node2", "node1")
     assert sim.owners() == ["node1"]
     sim.node(1).power_off()
     boot(sim, 2)
     sim.run(6)
     assert_waits(sim, 2, "why-home-unconfirmed")
-    command(sim, 2, verb)
+    for verb, node in (("group-start", ""), ("takeover", "node2"), ("group-move", "node2")):
+        assert sim.node(2).run_command(verb, node, WEB), "its peer may be the home"
+    fail_over(sim, 2, "node1", "node2")
     boot(sim, 1)
     sim.run(3)
     assert sim.owners() == ["node2"], "the later command wins"
@@ -167,7 +173,7 @@ def test_home_of_a_pair_that_was_cut_off_does_not_resume_alone() -> None:
     sim = start_on_node2(2)
     sim.world.network.interface_faults[1, "eth0"] = "silent"
     sim.run(5)
-    command(sim, 1, "group-start")
+    fail_over(sim, 1, "node2", "node1")
     sim.node(1).power_off()
     sim.world.network.heal()
     sim.run(6)
@@ -221,7 +227,8 @@ def test_standby_can_be_undone_but_a_failover_cannot(nodes: int) -> None:
     assert sim.owners() == ["node2"]
     sim.node(2).power_off()
     sim.run(2)
-    failover = engine.plan(node.now, Command(CommandVerb.START, group=WEB))
+    command(sim, 1, "fence", "node2", "")
+    failover = engine.plan(node.now, Command(CommandVerb.MOVE, "node1", WEB))
     assert failover.expected == ((WEB, "node1"),)
     assert "failover-may-lose-writes" in dict(failover.warnings)
     assert planner.record_changes(engine.state, failover, node.now) == ()
@@ -247,7 +254,7 @@ def test_dependent_follows_a_command_but_not_a_failover_of_its_primary(nodes: in
     assert (sim.owners(), sim.owners(APP)) == (["node2"], ["node2"])
 
 
-def test_failover_of_a_dependent_chooses_the_node_of_its_primary() -> None:
+def test_failover_of_a_dependent_is_advised_to_the_node_of_its_primary() -> None:
     config = replace(with_takeover_delay(build_cluster(3, 2)), timing=TIMING)
     web, app = config.groups
     sim = MajoritySim(replace(config, groups=(replace(web, takeover_delay_ns=0), replace(app, runs_with=(WEB,)))))
@@ -257,7 +264,10 @@ def test_failover_of_a_dependent_chooses_the_node_of_its_primary() -> None:
     sim.run(3)
     command(sim, 2, "online", "node2", "")
     assert sim.owners() == ["node3"]
-    command(sim, 2, "group-start", group=APP)
+    command(sim, 2, "fence", "node1", "")
+    status = build_status(get_engine(sim, 2), StatusInputs(), sim.node(2).now)
+    assert check_incidents(status)[0].action.command == f"hbctl group move {APP} node3"
+    command(sim, 2, "group-move", "node3", APP)
     assert sim.owners(APP) == ["node3"]
 
 
@@ -307,7 +317,7 @@ def test_failed_home_of_a_pair_that_missed_a_failover_does_not_retry_alone() -> 
     sim = fail_on_node2()
     sim.partition(1)
     sim.run(2)
-    command(sim, 1, "group-start")
+    fail_over(sim, 1, "node2", "node1")
     sim.node(1).power_off()
     command(sim, 2, CommandVerb.CLEANUP)
     assert_waits(sim, 2, "why-home-unconfirmed")
@@ -325,7 +335,7 @@ def test_failover_removes_the_pin_to_the_former_home() -> None:
     sim = start_on_node2(2)
     sim.node(2).power_off()
     sim.run(2)
-    command(sim, 1, "group-move", "node1")
+    fail_over(sim, 1, "node2", "node1")
     assert get_engine(sim, 1).state.pinned_node(WEB) == ""
 
 
@@ -378,10 +388,9 @@ def test_refusal_of_a_lone_start_names_the_peer_to_confirm_off() -> None:
         machine.power_off()
     boot(sim, 1)
     sim.run(4)
-    plan = get_engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.START, group=WEB))
+    plan = get_engine(sim, 1).plan(sim.node(1).now, Command(CommandVerb.MOVE, "node1", WEB))
     assert (plan.refused, dict(plan.refused_args).get("peer")) == ("why-started-alone", "node2")
-    command(sim, 1, "fence", "node2", "")
-    command(sim, 1, "group-start")
+    fail_over(sim, 1, "node2", "node1")
     assert sim.owners() == ["node1"]
 
 
