@@ -11,16 +11,21 @@ from msgspec.structs import replace
 
 from hbcore.engine.operator import failover, planner
 from hbcore.engine.operator.postconditions import PendingCommand, Unmet
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import CommandPlan
 from hbcore.model.effects import LogEvent
 
 
 def advance(state: EngineState, pending_commands: dict[int, PendingCommand], now_ns: int) -> None:
-    """Execute or fail each deferred command whose fencing has ended. Call this before the groups are evaluated."""
+    """Execute or fail each deferred command whose fencing has ended or is needless."""
     for node, event in list(state.deferred_commands.items()):
         attempt = state.peers[node].fence_attempt
-        if attempt.requested or attempt.started_ns or attempt.confirmed_off_ns:
+        if state.peers[node].state(now_ns) is PeerState.TWO_WAY:
+            # The device may answer only now, because the home's power is back. It must not be told to cut it again.
+            attempt.requested = False
+            attempt.cancellable = bool(attempt.started_ns) and not attempt.cancelled
+        elif attempt.requested or attempt.started_ns or attempt.confirmed_off_ns:
             continue
         del state.deferred_commands[node]
         plan = planner.plan_command(state, event.plan.command, now_ns)
@@ -40,11 +45,12 @@ def advance(state: EngineState, pending_commands: dict[int, PendingCommand], now
 def _find_failure(state: EngineState, plan: CommandPlan, node: str, now_ns: int) -> Unmet | None:
     """Return why the command must not go on after the attempt to fence `node`, or None. `plan` is its new plan."""
     peer, name = state.peers[node], plan.command.group
-    if error := peer.fence_attempt.error:
+    error = peer.fence_attempt.error
+    if error and peer.state(now_ns) is not PeerState.TWO_WAY:
         return Unmet("failover-fence-failed", (("node", node), ("error", error)), final=True)
     if node in state.live_peers(now_ns):
         return Unmet("failover-home-returned", (("node", node),), final=True)
-    if name not in state.groups or failover.find_absent_home(state, state.groups[name], now_ns) != peer.name:
+    if name not in state.groups or failover.find_absent_home(state, state.groups[name], now_ns) != node:
         return Unmet("command-superseded", (("subject", name),), final=True)
     if plan.refused or plan.fenced_home:
         return Unmet("failover-state-changed", (("group", name), ("node", node)), final=True)

@@ -646,7 +646,7 @@ MESSAGES: dict[str, str] = {
     "fence-device-failed": "{node} could not be fenced: {error}",
     "failover-fence-failed": "{node} could not be fenced: {error}. If you have verified that it is off, run `hbctl "
     "fence confirm {node}`, and repeat this command",
-    "failover-home-returned": "{node} is sending heartbeats after its fencing",
+    "failover-home-returned": "{node} is sending heartbeats again",
     "failover-state-changed": "{group} can no longer start as planned, although {node} was fenced. Repeat this command",
     "failover-abandoned": "{group} was not failed over, and its home is unchanged",
     "fence-disproved": "{node} is not off: its heartbeats were received after the confirmation",

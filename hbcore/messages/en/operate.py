@@ -88,8 +88,8 @@ MESSAGES: dict[str, str] = {
     "help-group-restart": "Restart a group's services on their current node. Its virtual IPs stay up.",
     "example-group-restart": "hbctl group restart web",
     "help-group-move": "Move a group to another node. It stays pinned there until `hbctl group unpin`, but still "
-    "fails over if that node is lost, unless its failover is manual. If such a group waits for a lost node, naming "
-    "another one fences the lost node, and then starts the group there.",
+    "fails over if that node is lost, unless its failover is manual. If such a group waits for a lost node, a "
+    "move to a named node fences the lost one if necessary, and then starts the group.",
     "example-group-move": "hbctl group move web node2\nhbctl group move web node2 --for 2h",
     "help-for": "let the pin or ban expire after this time, such as 2h; the group may then move back unattended "
     "(default: keep it until `hbctl group unpin`)",

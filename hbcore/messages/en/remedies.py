@@ -35,9 +35,9 @@ MESSAGES: dict[str, str] = {
     "failover-choose": "Name the node with the latest data: `hbctl group move {group} NODE`",
     "failover-confirm": "To fail over, make sure that {node} is off, and run `hbctl fence confirm {node}`. Then run "
     "`hbctl group move {group} NODE`",
-    "failover-confirm-alone": "Start hbcored on {node} if you can. If it is off, and the cluster was not changed while "
-    "it was alone, run `hbctl fence confirm {node}`. Then run `hbctl group move {group} NODE`",
-    "failover-later": "A failover takes `hbctl group move {group} NODE` on a server",
+    "failover-confirm-alone": "Start hbcored on {node} if you can. If it is off, and the cluster was not changed from "
+    "there, run `hbctl fence confirm {node}`. Then run `hbctl group move {group} NODE`",
+    "failover-later": "To fail over, run `hbctl group move {group} NODE` on a server",
     "remedy-why-waits-for-fencing": "Verify that it is off, then run `hbctl fence confirm {previous_owner}`",
     "remedy-why-unfenced": "Confirm each node that is off with `hbctl fence confirm NODE`",
     "remedy-maintenance-owner-lost": "Start hbcored on {node}. For a failover, fence it or confirm that it is off, "

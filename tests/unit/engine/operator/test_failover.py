@@ -207,12 +207,35 @@ def test_home_that_rejoins_before_the_device_has_answered_keeps_its_group(
     nodes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sim = lose_home(start(nodes))
-    monkeypatch.setattr("tests.support.sim.cluster.daemon.STATUS_CHECK_NS", 8 * SECOND)
+    monkeypatch.setattr("tests.support.sim.cluster.fence_driver.VERIFICATION_NS", 8 * SECOND)
     move(sim)
-    sim.run(1)
+    sim.run(1.5)
     restore_home(sim)
     assert [unmet.code for unmet in wait_for_result(sim, 20).unmet] == ["failover-home-returned", "failover-abandoned"]
     sim.run(5)
+    assert sim.owners(DB) == ["node1"]
+
+
+@both_modes
+def test_home_that_returns_before_the_device_is_reached_is_not_powered_off(nodes: int) -> None:
+    sim = lose_home(start(nodes))
+    sim.world.fence_status_delay_ns = 8 * SECOND
+    move(sim)
+    restore_home(sim)
+    assert wait_for_result(sim, 1).failed_ns
+    sim.run(6)
+    assert (sim.owners(DB), sim.checker.counts["powered off by fencing"]) == (["node1"], 0)
+
+
+def test_silent_server_that_only_keeps_the_home_waiting_is_still_fenced() -> None:
+    config = replace(with_takeover_delay(build_cluster(3, exclusive_groups=1)), timing=TIMING)
+    sim = MajoritySim(with_fence_devices(config))
+    sim.run(2)
+    for machine in sim.world.machines:
+        machine.power_off()
+    sim.node(3).can_boot = False
+    boot(sim, 1, 2)
+    sim.run(15)
     assert sim.owners(DB) == ["node1"]
 
 
