@@ -531,7 +531,11 @@ class DaemonBackend:
             effects=self._to_api_effects(plan.steps, names, is_node_loss=plan.command.verb in NODE_LOSS_VERBS),
             warnings=[self._make_message(code, args) for code, args in plan.warnings],
         )
-        if plan.level == 4:
+        if plan.fenced_home or plan.command.verb in (
+            CommandVerb.FENCE,
+            CommandVerb.FORCE_QUORUM,
+            CommandVerb.DRBD_PROMOTE,
+        ):
             # An operator who has seen that a node is off knows nothing about a later boot of it.
             return add_digest(api_plan, [peer.incarnation for peer in self._engine.state.peers.values()])
         down_groups = {name for name, group in self._engine.state.groups.items() if group.in_outage}

@@ -107,7 +107,7 @@ def test_move_that_gets_the_lost_owner_fenced_needs_consent() -> None:
     sim.run(2)
     plan = run_script(sim, 2, Action(verb="group-move", group=GROUP, node="node2"))
     assert lacks_consent(plan)
-    assert "plan-fence-first" in [effect.message.code for effect in plan.effects if effect.message]
+    assert "plan-power-off" in [effect.message.code for effect in plan.effects if effect.message]
 
 
 def test_only_a_cleanup_with_consent_ends_the_wait_for_a_removed_node() -> None:

@@ -12,7 +12,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.engine.policy import home
-from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.commands import CONSENT_LEVEL, Command, CommandPlan, CommandVerb
 from hbcore.model.config import MANUAL_TAKEOVER, MS, SECOND, Timing
 from tests.support.daemon.incidents import check_incidents
 from tests.support.engine.majority import MajoritySim, boot
@@ -98,7 +98,7 @@ def test_no_other_command_replaces_an_absent_home(nodes: int, is_confirmed_off: 
         replace(MOVE, duration_s=60),
     ):
         assert plan(sim, command).refused, command
-    assert plan(sim, MOVE).level == 4
+    assert plan(sim, MOVE).level == CONSENT_LEVEL
 
 
 @both_modes
@@ -145,7 +145,7 @@ def test_home_that_has_left_is_not_fenced(nodes: int) -> None:
     sim = start(nodes)
     sim.node(1).request_shutdown()
     sim.run(2)
-    assert (plan(sim, MOVE).level, plan(sim, MOVE).fenced_home) == (4, "")
+    assert (plan(sim, MOVE).level, plan(sim, MOVE).fenced_home) == (CONSENT_LEVEL, "")
     move(sim)
     assert wait_for_result(sim, 5).done_ns
     assert not sim.checker.counts["fenced"]
@@ -219,7 +219,7 @@ def test_home_that_rejoins_before_the_device_has_answered_keeps_its_group(
 @both_modes
 def test_home_that_returns_before_the_device_is_reached_is_not_powered_off(nodes: int) -> None:
     sim = lose_home(start(nodes))
-    sim.world.fence_status_delay_ns = 8 * SECOND
+    sim.world.fence_status_delays_ns["node1"] = 8 * SECOND
     move(sim)
     restore_home(sim)
     assert wait_for_result(sim, 1).failed_ns
@@ -250,6 +250,6 @@ def test_home_that_the_other_voters_reach_is_not_fenced() -> None:
 def test_only_a_move_ends_the_delay_of_a_failover(nodes: int) -> None:
     sim = lose_home(start(nodes, True, 300 * SECOND))
     assert plan(sim, Command(CommandVerb.START, group=DB)).refused == "needs-failover"
-    assert plan(sim, MOVE).level == 4, "the owner is fenced"
+    assert plan(sim, MOVE).level == CONSENT_LEVEL, "the owner is fenced"
     move(sim)
     assert wait_for_result(sim, 30).done_ns
