@@ -66,6 +66,7 @@ _RISK_BY_GAP = {  # by the code in `Protection.gaps`
     "unfenced": _define_downtime_risk(UNFENCED_NODE),
     "no-status": _RiskKind("no-status", duplicates_addresses=False),
     "no-process": _define_downtime_risk("no-status"),
+    "no-watchdog": _define_downtime_risk("no-watchdog"),
     "blind": _RiskKind("unanswered-probes"),
     "suspended": _RiskKind("ping-unreachable"),
     "pcmk-gap-disabled": _RiskKind("fencing-disabled"),

@@ -17,6 +17,7 @@ from hbcore.model.config import StaleData
 from hbcore.model.heartbeat import Connectivity
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.timing import address_lifetime_s
+from hbcore.model.watchdog import is_fenced_pair
 
 ProtectionGap = tuple[str, tuple[tuple[str, str], ...]]  # message code and its (name, value) arguments
 
@@ -36,7 +37,19 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
         gaps.append(("H8", ()))
     if not all(resource.policy.has_status for resource in group.definition.resources):
         gaps.append(("no-status", ()))
+    if _lacks_watchdog(state, group):
+        gaps.append(("no-watchdog", ()))
     return gaps
+
+
+def _lacks_watchdog(state: EngineState, group: Group) -> bool:
+    """True if only an operator could end a hang of the group's owner, although the pair has fence devices.
+
+    This node judges by its own watchdog. A peer whose watchdog fails raises an alarm, which its heartbeats carry.
+    """
+    is_automatic = group.exclusive and not group.definition.has_manual_failover
+    spares_hung_owner = is_fenced_pair(state.config) and state.config.trusts_arp
+    return is_automatic and spares_hung_owner and not state.pulse.watchdog_usable
 
 
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:

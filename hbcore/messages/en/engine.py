@@ -448,6 +448,8 @@ MESSAGES: dict[str, str] = {
     "failure nor a copy that was started outside the cluster",
     "gap-no-process": "a unit that stays active without a process (`RemainAfterExit=yes`) has no health check, so a "
     "failure of its service would not be noticed",
+    "gap-no-watchdog": "no watchdog is active, so a hung owner needs an operator: its host still answers, and its "
+    "groups wait for `hbctl node fence`",
     "gap-blind": "{peer} does not answer ARP or NDP probes for the virtual IP while it runs the group. A failover "
     "therefore cannot verify that the group has stopped: check arp_ignore and the firewall on {peer}",
     "gap-suspended": "neither node can reach ping target {ping_target}, so in a network partition they cannot tell "

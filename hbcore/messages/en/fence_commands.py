@@ -7,7 +7,8 @@ MESSAGES: dict[str, str] = {
     "example-fence-list": "hbctl fence list",
     "help-fence-add": "Add a fence device for a node. Run this once for each node, and install the fence agents "
     "on all nodes first (<package:fence-agents>). The password is stored in a private file on each node. The device is "
-    "then tested from the other nodes, without powering anything off. To use a watchdog instead, with three or more "
+    "then tested from the other nodes, without powering anything off. The device that completes a pair's fencing also "
+    "adds a watchdog, if both nodes can have one. To use a watchdog instead of fence devices, with three or more "
     "nodes, run `hbctl config set watchdog /dev/watchdog`.",
     "example-fence-add": "hbctl fence add node1 fence_ipmilan ip=10.0.0.11 lanplus=1 username=admin password=-\n"
     "hbctl fence add node2 fence_apc ip=10.0.0.20 plug=4 username=apc --password-file apc.txt --fallback\n"

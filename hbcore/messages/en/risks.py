@@ -16,6 +16,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-stale-data": "DRBD may serve stale data",
     "risk-title-unfenced-node": "node without a fence device",
     "risk-title-no-status": "script or unit without a status",
+    "risk-title-no-watchdog": "a hung owner needs an operator",
     "risk-title-unanswered-probes": "unanswered address probes",
     "risk-title-ping-unreachable": "ping node unreachable",
     "risk-title-fencing-disabled": "fencing disabled",
@@ -39,6 +40,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
     "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE --run COMMAND`. Give a "
     "script a status action, then run `hbctl resource edit RESOURCE --has-status true`",
+    "risk-fix-no-watchdog": "run `hbctl config set pair_watchdog /dev/watchdog`, unless the nodes are containers, or "
+    "sbd, Patroni or systemd needs that device. If a watchdog is already set, `hbctl status` says why it is not active",
     "risk-fix-fencing-disabled": "add fence devices, then run `pcs property set stonith-enabled=true`. From "
     "Pacemaker 3.0.2 on, the name is fencing-enabled",
     "risk-fix-fencing-stopped": "find the cause with `hbctl status`",
