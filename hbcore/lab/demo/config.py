@@ -56,7 +56,8 @@ ACCEPTED_RISK = """\
   {name}:
     reason: {reason}
     nodes: [{nodes}]
-    groups: [192.168.100.100, 192.168.100.120, 192.168.100.130]"""
+    groups: [{groups}]"""
+STATELESS_GROUPS, DATABASE_GROUP = "192.168.100.100, 192.168.100.120, 192.168.100.130", "192.168.100.110"
 GROUP_COUNT = len(HARESOURCES.splitlines())
 
 
@@ -69,11 +70,13 @@ def select_profile() -> str:
 def write_config(directory: Path, nodes: Sequence[str]) -> None:
     """Create `directory` with the contents of /etc/ha.d. The groups prefer the nodes in turn, and web the first."""
     devices = "\n".join(f"  {node}: {{agent: fence_lab, port: {node}}}" for node in nodes)
-    reasons = {"paused-vm": "the nodes are not virtual machines"}
+    reasons = {"paused-vm": ("the nodes are not virtual machines", STATELESS_GROUPS)}
     if len(nodes) == 2:
-        reasons["partition"] = "only stateless services are affected"
+        reasons["partition"] = "only stateless services are affected", STATELESS_GROUPS
+        reasons["no-watchdog"] = "the nodes are containers", DATABASE_GROUP
     risks = "\n".join(
-        ACCEPTED_RISK.format(name=name, reason=reason, nodes=", ".join(nodes)) for name, reason in reasons.items()
+        ACCEPTED_RISK.format(name=name, reason=reason, nodes=", ".join(nodes), groups=groups)
+        for name, (reason, groups) in reasons.items()
     )
     files = {
         "authkeys": f"auth 1\n1 sha256 {secrets.token_hex(32)}\n",

@@ -18,6 +18,7 @@ from hbcore.api.analysis.timeline import MAX_GAP_S, Period, Timeline, build_time
 from hbcore.api.client.public import collect_history, connect
 from hbcore.api.schema.status import ClusterStatus
 from hbcore.lab.demo.software import AGENTS, BOOT_SERVICE, SERVICES
+from hbcore.paths import LAB_MARKER
 from hbtui.demo_tour import SHIPPED_GROUP_COUNT
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until
@@ -65,6 +66,7 @@ def run_hbctl(cluster: Cluster, *arguments: str) -> str:
 def test_two_nodes_have_no_open_risk_and_run_every_stand_in() -> None:
     with running_demo("node1", "node2") as cluster:
         assert cluster.run("node1", "sh", "-c", "find -L /dev/* -maxdepth 0 -type b; ls /dev/watchdog").out == ""
+        assert cluster.run("node1", "ls", LAB_MARKER).out.strip() == LAB_MARKER
         inventory = cluster.call_api("node1", "query", timeout=WAIT_S, request={"type": "list-inventory"})
         assert "/dev/sdb1" in json.dumps(inventory)
         services = [

@@ -64,6 +64,8 @@ def test_watchdog_is_notified_every_half_interval_and_only_when_called(manager: 
         if not 120 <= second < 150:
             notifier.notify_watchdog(second * SECOND)
     assert read_messages(listener) == ["WATCHDOG=1"] * 3  # at 100, 115, 150; not at 130 and 145
+    notifier.notify_watchdog(161 * SECOND, force=True)
+    assert read_messages(listener) == ["WATCHDOG=1"]
 
 
 @pytest.mark.parametrize(

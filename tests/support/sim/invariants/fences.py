@@ -114,8 +114,15 @@ class FenceChecker:
         self._observers.pop(machine, None)
 
     def is_reset_justified(self, machine: SimMachine) -> bool:
-        """True if the machine has had a fault recently. After an earlier one, it had time to feed its watchdog."""
-        return machine.world.now - self._history.nodes[machine].troubled_ns <= WATCHDOG_NS // 2
+        """True if the machine has had a fault recently. After an earlier one, it had time to feed its watchdog.
+
+        If no node relies on the watchdog, the only such fault is that hbcored itself does not respond.
+        """
+        node, now = self._history.nodes[machine], machine.world.now
+        troubled_ns = (
+            node.troubled_ns if machine.watchdog_policy.is_relied_on else node.audible_since_ns.get(machine, now)
+        )
+        return now - troubled_ns <= WATCHDOG_NS // 2
 
     def is_for_silence_alone(self, target: SimMachine) -> bool:
         """True if the node of a pair has been answering probes, and could not have reported a fault."""
