@@ -183,7 +183,8 @@ def _render_timing_table(timing: Timing) -> str:
         "initdead": "How long a starting node waits for its peers",
         "deadping": "Silence after which a ping node is considered down",
         "grace": "The grace period, at least `deadtime`. A shorter loss of contact causes no fencing, no watchdog "
-        f"reset and no stop. A watchdog still resets a hung node after {format_time(WATCHDOG_NS)}",
+        f"reset and no stop. A watchdog still resets a hung node after {format_time(WATCHDOG_NS)}, or "
+        "[later in a pair](fencing.md#the-watchdog-of-a-pair)",
         "stop_allowance": "For a group with [`unfenced_disk: accept`](#unfenced_disk), how long an isolated owner "
         "may take to stop it. The "
         f"peer waits for `grace`, this time and a margin (about {round(unfenced_ns / SECOND)} s by default) before it "
