@@ -304,7 +304,7 @@ def test_crash_of_the_daemon_does_not_excuse_a_later_reset(monkeypatch: pytest.M
     standby = world.machines[1]
     monkeypatch.setattr(PulseCore, "can_feed_watchdog", lambda core, *_: core is not standby.pulse_core)
     standby.kill_daemon()
-    assert run(world, 11) == {"F"}
+    assert run(world, standby.watchdog_policy.timeout_ns / SECOND + 1) == {"F"}
 
 
 # -- P and M -----------------------------------------------------------------------------------------------------------

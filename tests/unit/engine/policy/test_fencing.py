@@ -18,7 +18,14 @@ from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from tests.sim.scenarios.membership_scenario import with_nodes
 from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.cluster.daemon import AgentBehavior
-from tests.support.sim.configs import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
+from tests.support.sim.configs import (
+    DEVICE,
+    build_cluster,
+    with_fence_devices,
+    with_ping_node,
+    with_timed_takeover,
+    with_watchdog,
+)
 
 THREE = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))
 DATABASE = "mysqld0"
@@ -225,7 +232,7 @@ def start_hanging_probe(sim: MajoritySim, number: int) -> None:
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_slow_probe_does_not_trigger_the_watchdog(nodes: int) -> None:
     """That is, until the node is isolated: the database may be running there."""
-    sim = MajoritySim(with_watchdog(with_ping_node(database_config(nodes))))
+    sim = MajoritySim(with_watchdog(with_timed_takeover(with_ping_node(database_config(nodes)))))
     start_hanging_probe(sim, 2)
     run_exclusively(sim, 13)
     assert (nodes_running(sim), sim.checker.counts["restarted by the watchdog"]) == (["node1"], 0)
@@ -235,7 +242,7 @@ def test_slow_probe_does_not_trigger_the_watchdog(nodes: int) -> None:
 
 
 def test_slow_probe_does_not_reset_the_survivor_of_a_pair() -> None:
-    sim = MajoritySim(with_watchdog(with_ping_node(database_config(2))))
+    sim = MajoritySim(with_watchdog(with_timed_takeover(with_ping_node(database_config(2)))))
     start_hanging_probe(sim, 2)
     sim.node(1).power_off()
     run_exclusively(sim, 18)
