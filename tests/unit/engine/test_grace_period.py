@@ -74,6 +74,12 @@ def resets(sim: MajoritySim) -> int:
     return sim.checker.counts["powered off by fencing"] + sim.checker.counts["restarted by the watchdog"]
 
 
+def partition_owner(sim: MajoritySim) -> None:
+    """Cut the owner off from its peers, but not from the ping node. A pair would not fence a host that answers."""
+    sim.partition(1)
+    sim.world.network.lan_cut = not sim.node(1).config.uses_majority
+
+
 def assert_undisturbed(sim: MajoritySim) -> None:
     assert (nodes_running(sim), sim.checker.counts["group-stopped"], resets(sim)) == (["node1"], 0, 0)
     assert sim.owners(GROUP) == ["node1"]
@@ -168,9 +174,8 @@ def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: C
 def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfig) -> None:
     sim = settled(config)
     sim.node(1).freeze()
+    sim.world.network.lan_cut = not config.uses_majority  # a pair does not fence a host that answers
     took_s = seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
-    if not config.uses_majority:  # the host answers, so the owner has its turn first
-        took_s -= 2 * config.timing.fence_delay_ns / SECOND
     assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
     run_exclusively(sim, 6)
     assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
@@ -237,7 +242,9 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)
     sim.partition(1)
-    seconds_until(sim, lambda: resets(sim), 32)  # the deadtime and two fence delays
+    run_exclusively(sim, 11)
+    assert sim.node(2).run_command("fence", "node1", device=True) == ""  # its host answers until the power is cut
+    seconds_until(sim, lambda: resets(sim), 2)
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 3)
     run_exclusively(sim, PAST_EVERY_DELAY_S)
     assert (nodes_running(sim), resets(sim), sim.node(1).powered) == (["node2"], 1, True)
@@ -370,7 +377,7 @@ def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
 @with_fencing
 def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -> None:
     sim = settled(with_delay(config, 4))
-    sim.partition(1)
+    partition_owner(sim)
     seconds_until(sim, lambda: sim.checker.counts["fencing"])
     sim.world.network.heal()
     run_exclusively(sim, 10)
@@ -396,7 +403,10 @@ def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
 def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterConfig) -> None:
     sim = settled(config)
     sim.node(1).freeze()
+    sim.world.network.lan_cut = not config.uses_majority
     seconds_until(sim, lambda: sim.checker.counts["fencing"])
+    run_exclusively(sim, 0.05)
+    sim.world.network.heal()
     sim.node(1).kill_services()
     sim.node(1).thaw()
     run_exclusively(sim, 0.3)
@@ -421,7 +431,7 @@ def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
 def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
     sim = settled(with_fence_devices(PAIR))
     sim.world.network.switches_down.add(DEVICE)
-    sim.partition(1)
+    partition_owner(sim)
     run_exclusively(sim, 10)
     sim.world.network.switches_down.clear()
     seconds_until(sim, lambda: nodes_running(sim))
