@@ -91,10 +91,10 @@ def test_fencing_and_alerts_are_added_and_handle_a_node_failure(admin: RemoteAdm
 
     # A wrong password is noticed, and its replacement reaches the running daemons.
     wrong = admin.query(add_first, "wrong\n", code=1)
-    assert wrong["error"]["code"] == "fence-added-unusable" and "fence-method-timeout" in list_warnings(wrong)
+    assert wrong["error"]["code"] == "fence-added-unusable" and "fence-method-manual" in list_warnings(wrong)
     assert admin.run(f"{add_first} --replace", f"{BMC_PASSWORD}\n").code == 0
     assert admin.query(add_first, f"{BMC_PASSWORD}\n")["changed"] is False
-    assert admin.query("fence list")["methods"] == {NODE1: "device", NODE2: "timeout"}
+    assert admin.query("fence list")["methods"] == {NODE1: "device", NODE2: "manual"}
     c.run("client", "tee", f"{HOME}/password", stdin=f"{BMC_PASSWORD}\n")
     second = admin.change(f"fence add node2 fence_ipmilan {bmc['node2']} --password-file {HOME}/password")
     assert list_warnings(second) == set()

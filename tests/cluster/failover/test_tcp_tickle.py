@@ -21,7 +21,7 @@ import pytest
 
 from tests.support.cluster.harness import VIP, Cluster, RunResult
 from tests.support.cluster.queries import HOST, events, group_status, last_event_id, until, wait_event, wait_two_way
-from tests.support.cluster.web_site import DATABASE_TIMEOUT_S, NEEDED_PROGRAMS, running_site, site_owner
+from tests.support.cluster.web_site import DATABASE_TIMEOUT_S, FAST_MONITOR, NEEDED_PROGRAMS, running_site, site_owner
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -144,7 +144,9 @@ def wait_for_connection_list(c: Cluster) -> None:
 @pytest.mark.timeout(200)
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 def test_waiting_database_client_gets_an_error_after_server_power_loss(tmp_path: Path) -> None:
-    with running_site("c", tmp_path) as (c, _), ThreadPoolExecutor(2) as pool:
+    # A confirmation would return only once the database has started, long after the moments that are compared here.
+    yaml = f"      mysql: {FAST_MONITOR}\n    unfenced_disk: accept\n"
+    with running_site("c", tmp_path, yaml) as (c, _), ThreadPoolExecutor(2) as pool:
         runs: list[Future[tuple[RunResult, float]]] = []
         ports: list[int] = []
         for _ in range(2):

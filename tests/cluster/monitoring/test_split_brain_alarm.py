@@ -23,7 +23,9 @@ def test_alarm_outlives_the_split_brain_and_a_blackout_until_it_is_acknowledged(
         return sum(SPLIT_BRAIN_CODE in alarms(c, node) for node in HOST)
 
     config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
-    write_file(config / "hbcore.yaml", f"schema: 1\ngroups:\n  {GROUP}: {{name: db, exclusive: true}}\n")
+    write_file(
+        config / "hbcore.yaml", f"schema: 1\ngroups:\n  {GROUP}: {{name: db, exclusive: true, unfenced_disk: accept}}\n"
+    )
     with Cluster(config=config) as c:
         c.start()
         c.wait_served(by="node1", timeout=90)

@@ -59,7 +59,7 @@ def test_source_address_returns_with_the_address_and_spares_cluster_traffic(tmp_
 def test_former_owner_keeps_its_routes_and_can_take_over_again(tmp_path: Path, fault: str) -> None:
     yaml = gateway.NON_EXCLUSIVE
     if fault == "unplug":
-        yaml = yaml.replace("exclusive: false", "exclusive: true")
+        yaml = yaml.replace("exclusive: false", "exclusive: true\n    unfenced_disk: accept")
     with Cluster(command=(), config=write_config(tmp_path, OCF_GROUP, yaml), nodes=NODES) as c:
         c.start()
         routes = sh(c, "node1", "ip route").replace("linkdown ", "")

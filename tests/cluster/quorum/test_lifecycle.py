@@ -188,8 +188,23 @@ def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up() -> None:
         assert (c.starts(), c.sole_writer(), c.fence_count()) == (["node1"], "node1", 0)
 
 
-def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
+def test_unplugged_owner_of_an_unfenced_pair_is_the_only_writer_however_slowly_it_stops() -> None:
     with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
+        c.configure("node1", "db-stop-seconds", LONGEST_TAKEOVER_S)
+        start(c)
+        c.cut_link("node1")
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert c.starts() == ["node1"]
+        health = c.hbctl("node2", "health")
+        assert health.code == 2 and "hbctl fence confirm node1" in health.out
+        c.heal()
+        until(lambda: len(c.starts()) == 2, 90)
+        c.wait_healthy()
+
+
+def test_unplugged_owner_stops_before_a_timed_takeover() -> None:
+    yaml = f"groups:\n  {VIP}: {{failback: manual, unfenced_disk: accept}}\n"
+    with DatabaseCluster(PAIR, fencing=False, yaml=yaml) as c:
         c.configure("node1", "db-stop-seconds", 5)
         start(c)
         c.cut_link("node1")

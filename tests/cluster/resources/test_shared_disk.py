@@ -23,7 +23,7 @@ from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.cluster.database import PAIR, DatabaseCluster
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, event_codes, group_status, until, wait_event, write_file
+from tests.support.cluster.queries import alarms, confirm_off, event_codes, group_status, until, wait_event, write_file
 from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk, run
 from tests.support.engine.two_nodes import boot_both
 
@@ -275,6 +275,7 @@ def test_claim_outlasts_the_loss_of_an_unfenced_owner_but_not_the_takeover(tmp_p
         c.power_off("node1")
         wait_event(c, "node2", "peer-lost")
         assert is_claimed(c, "node2")
+        confirm_off(c, "node2", "node1")
         c.wait_serving("node2")
         assert c.hbctl("node2", "group", "stop", "db", "--yes").code == 0
         c.watch(1)  # the time that a new claim would need

@@ -19,6 +19,7 @@ from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HOST,
     alarms,
+    confirm_off,
     group_status,
     until,
     wait_event,
@@ -111,6 +112,7 @@ def test_hung_stop_blocks_the_group_and_the_disk_is_never_mounted_twice(tmp_path
             assert "blocked" in str(alarms(c, "node1")) and disk.mounted_on() == ["node1"]
             assert site_owner(c) == "", "node2 must not start a group that node1 could not stop"
             c.power_off("node1")
+            confirm_off(c, "node2", HOST["node1"])
             until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
             assert disk.double_mounts == []
 
@@ -133,6 +135,7 @@ def wait_moved(c: Cluster, to: str) -> None:
 
 def power_cycle(c: Cluster) -> None:
     c.power_off("node1")
+    confirm_off(c, "node2", HOST["node1"])
     wait_moved(c, "node2")
     c.power_on("node1")
     wait_moved(c, "node1")

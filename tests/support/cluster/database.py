@@ -49,7 +49,7 @@ exec {SLOW_DISK} "$@"
 """
 DROP_INPUT = "add table inet fault; add chain inet fault input { type filter hook input priority 0; policy drop; }"
 UNDO_FAULTS = f"nft delete table inet fault; [ -w {STATE_DIR} ] || umount -l {STATE_DIR}"
-# Without a watchdog, no takeover takes longer: lease, grace period, deadtime, stop allowance and a margin.
+# No timed takeover (`unfenced_disk: accept`) takes longer: lease, grace period, deadtime, stop allowance and a margin.
 LONGEST_TAKEOVER_S = 20
 MANUAL_FAILBACK = f"groups:\n  {VIP}: {{failback: manual}}\n"
 

@@ -195,6 +195,11 @@ def stop_hbcored(c: Cluster, node: str) -> None:
     until(lambda: not c.pids(node, "hbcore"), 30)
 
 
+def confirm_off(c: Cluster, node: str, lost: str) -> None:
+    """Confirm on `node` that the cluster node named `lost` is off. That is refused until it counts as lost."""
+    until(lambda: c.hbctl(node, "fence", "confirm", lost, "--yes").code == 0, 90, 1.0)
+
+
 def write_file(path: Path, text: str, mode: int = 0o600) -> None:
     """Replace a file atomically by renaming, as an editor does."""
     temporary = path.with_name(f".{path.name}.new")

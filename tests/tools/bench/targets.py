@@ -158,6 +158,8 @@ def measure_unfenced_failover(runs: int) -> Record:
         with Cluster() as cluster:
             for node in HOST:
                 write_file(cluster.directory(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
+                yaml = f"schema: 1\ngroups: {{{VIP}: {{unfenced_disk: accept}}}}\n"
+                write_file(cluster.directory(node, "config") / "hbcore.yaml", yaml)
             starts.append(_measure_database_start(cluster))
     met = max(starts) <= UNFENCED_LIMIT_S
     return {"result": summarize(starts), "runs": runs, "target": f"{UNFENCED_LIMIT_S:g} s", "met": met}
@@ -205,7 +207,9 @@ def plan_measurements(idle_seconds: float, database_runs: int) -> dict[str, Call
     for node_count in (2, 3):
         name = f"database failover, {node_count} nodes, fenced"
         measurements[name] = partial(measure_fenced_failover, node_count, database_runs)
-    measurements["database failover, the tutorial's unfenced pair"] = partial(measure_unfenced_failover, database_runs)
+    measurements["database failover, 2 nodes, unfenced_disk: accept"] = partial(
+        measure_unfenced_failover, database_runs
+    )
     measurements["idle node"] = partial(measure_idle_cost, idle_seconds)
     measurements["overloaded start, 50 groups of 10 addresses"] = measure_overloaded_start
     return {PREFIX + name: measure for name, measure in measurements.items()}

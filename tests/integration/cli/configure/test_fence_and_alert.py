@@ -85,11 +85,11 @@ def list_files_with_secret(place: Path) -> list[tuple[str, int]]:
 
 @pytest.mark.system
 def test_devices_are_added_one_node_at_a_time(place: Path) -> None:
-    assert "fence-method-timeout" in change(place, "fence add node1 fence_wti ip=a password=-", f"{SECRET}\n")
+    assert "fence-method-manual" in change(place, "fence add node1 fence_wti ip=a password=-", f"{SECRET}\n")
     assert list_files_with_secret(place) == [("secrets", 0o600)]
-    assert hbctl(place, "fence list")[1]["methods"] == {"node1": "device", "node2": "timeout"}
-    assert "fence-method-timeout" not in change(place, "fence add node2 fence_wti ipaddr=b action=off")
-    assert {"fence-protection-lost", "fence-method-timeout"} <= change(place, "fence remove node1")
+    assert hbctl(place, "fence list")[1]["methods"] == {"node1": "device", "node2": "manual"}
+    assert "fence-method-manual" not in change(place, "fence add node2 fence_wti ipaddr=b action=off")
+    assert {"fence-protection-lost", "fence-method-manual"} <= change(place, "fence remove node1")
     change(place, "fence remove node2 fence_wti")
     assert (place / "hbcore.yaml").read_text() == YAML
 
