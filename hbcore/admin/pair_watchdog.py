@@ -7,21 +7,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from hbcore.admin.change.changeset import find_daemon, is_host_config
 from hbcore.admin.change.ha_cf_change import decode_file
 from hbcore.admin.change.rollout import query_peers
 from hbcore.admin.dispatch import AdminContext
 from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import make_finding
-from hbcore.api.errors import ControlError, make_message
+from hbcore.api.errors import ControlError
 from hbcore.api.requests.fence import ChooseWatchdog, WatchdogOffer
-from hbcore.api.schema.base import Message
 from hbcore.config.edit import yaml_edit
 from hbcore.config.load import parse_draft
+from hbcore.host.watchdog_devices import LEGACY_DEVICE
 from hbcore.host.watchdog_setup import choose_watchdog
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.watchdog import compute_pair_timeout_ns, is_fenced_pair, uses_sbd
+from hbcore.model.watchdog import compute_pair_timeout_ns, derive_watchdog_policy, is_fenced_pair
 
 KEY = ("pair_watchdog",)
 
@@ -33,7 +35,7 @@ def add_to_plan(editor: GroupFileEditor, context: AdminContext) -> None:
     note gives the reason instead. Nothing is added to `watchdog` in ha.cf, or after `pair_watchdog: off`.
     """
     config = editor.config
-    if not is_fenced_pair(config) or config.watchdog or uses_sbd(config) or not is_host_config(context.config_dir):
+    if not is_applicable(config) or not is_host_config(context.config_dir):
         return
     files = context.read_files()
     was_in_effect = is_fenced_pair(parse_draft(files)) and yaml_edit.has_key(decode_file(files, "hbcore.yaml"), KEY)
@@ -52,6 +54,11 @@ def add_to_plan(editor: GroupFileEditor, context: AdminContext) -> None:
         editor.notes.append(make_finding("note", "pair-watchdog-added", device=device, seconds=request.timeout_s))
     else:
         editor.notes.append(make_finding("note", "pair-watchdog-omitted", reason=obstacle))
+
+
+def is_applicable(config: ClusterConfig) -> bool:
+    """True if `pair_watchdog` would take effect."""
+    return derive_watchdog_policy(replace(config, pair_watchdog=LEGACY_DEVICE)).is_pair_watchdog
 
 
 def build_request(config: ClusterConfig) -> ChooseWatchdog:
@@ -74,11 +81,6 @@ def select_device(offers: Mapping[str, WatchdogOffer]) -> tuple[str, str]:
             return "", coded("pair-watchdog-unknown", node=node)
     devices = sorted({offer.device for offer in offers.values()})
     return (devices[0], "") if len(devices) == 1 else ("", coded("pair-watchdog-differs", devices=", ".join(devices)))
-
-
-def describe_setup(config: ClusterConfig) -> Message:
-    """Say what the `pair_watchdog` of a new cluster will do."""
-    return make_message("pair-watchdog-prepared", device=config.pair_watchdog, seconds=build_request(config).timeout_s)
 
 
 def _collect_offers(request: ChooseWatchdog, config: ClusterConfig, context: AdminContext) -> dict[str, WatchdogOffer]:

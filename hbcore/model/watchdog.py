@@ -45,7 +45,7 @@ def derive_watchdog_policy(config: ClusterConfig) -> WatchdogPolicy:
     if config.uses_majority or any(map(config.presumes_stop, config.groups)):
         return WatchdogPolicy(config.watchdog)
     timeout_ns = compute_pair_timeout_ns(config)
-    if config.watchdog or not config.pair_watchdog or not is_fenced_pair(config) or uses_sbd(config):
+    if config.watchdog or not config.pair_watchdog or not is_fenced_pair(config) or _uses_sbd(config):
         return WatchdogPolicy(config.watchdog, timeout_ns, is_relied_on=False)
     return WatchdogPolicy(config.pair_watchdog, timeout_ns, is_relied_on=False, is_pair_watchdog=True)
 
@@ -62,6 +62,6 @@ def is_fenced_pair(config: ClusterConfig) -> bool:
     return not config.uses_majority and len(config.nodes) == 2 and not config.nodes_without_fencing
 
 
-def uses_sbd(config: ClusterConfig) -> bool:
+def _uses_sbd(config: ClusterConfig) -> bool:
     """True if sbd must run on the nodes. It needs their watchdog for itself."""
     return any(device.agent == SBD_AGENT for device in config.fencing)

@@ -1,8 +1,9 @@
 """Plan `hbctl cluster setup`: a new cluster, or whatever is missing of one whose setup was interrupted.
 
 A server that already has a configuration with the requested nodes and group defines the cluster: the other hosts get
-its files and keys, and it is left as it is, including later changes. Nothing is ever taken from a witness. Any other
-configuration is replaced only on request, and never while hbcored is running with it.
+its files and keys, and it is left as it is, including later changes. A fenced pair may only gain a watchdog.
+Nothing is ever taken from a witness. Any other configuration is replaced only on request, and never while hbcored is
+running with it.
 """
 
 from __future__ import annotations
@@ -15,14 +16,13 @@ from ipaddress import ip_network
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin import pair_watchdog
 from hbcore.admin.channel import ChannelFactory
 from hbcore.admin.check.outcomes import list_outcomes
 from hbcore.admin.dispatch import ProgressCallback
 from hbcore.admin.doctor.rules import DoctorFinding
 from hbcore.admin.first_config import InitOptions, check_services, parse_address, parse_option, render_files
 from hbcore.admin.groups.overlap import AssumedExclusivity, find_assumed_exclusivity
-from hbcore.admin.provision import plan
+from hbcore.admin.provision import plan, watchdog
 from hbcore.admin.provision.hosts import (
     Host,
     adapt_files,
@@ -116,6 +116,7 @@ def plan_setup(
         findings.append(DoctorFinding(source.node, Severity.WARNING, warning.code, "", text=warning.text))
     summary: list[Message] = []
     steps: list[ProvisionStep] = []
+    added_watchdog = ""
     if not plan.has_errors(findings):
         services = plan.plan_services(hosts, files, status)
         findings += plan.list_service_findings(services)
@@ -124,8 +125,9 @@ def plan_setup(
         summary += services.summary
         if len(newcomers) == len(hosts):  # otherwise the cluster already has its timing
             summary += advise_on_profile(options, hosts)
-            if (config := parse_draft(files)).pair_watchdog:
-                summary.append(pair_watchdog.describe_setup(config))
+        if newcomers:  # a complete cluster is left as it is
+            added_watchdog = watchdog.choose_addition(hosts, files)
+            summary += watchdog.describe(parse_draft(files), added_watchdog)
         # In name order, so that the first host accepts only one of two concurrent setups. Witnesses come last, because
         # an interrupted setup resumes only from a server.
         witnesses = parse_draft(files).witnesses
@@ -148,7 +150,7 @@ def plan_setup(
         summary=summary,
         overlap=overlap,
         files={name: _list_settings(data) for name in VERSIONED_FILES if newcomers and (data := files.get(name))},
-        verify=partial(_verify, hosts, parse_draft(files), options),
+        verify=partial(_verify, hosts, parse_draft(files), options, added_watchdog),
     )
 
 
@@ -211,23 +213,12 @@ def _choose_configuration(options: SetupOptions, hosts: Sequence[Host]) -> tuple
             members = (server.files for server in servers if server.is_member(host.files))
             key = next(contents[TUNNEL_KEY] for contents in (*members, files) if TUNNEL_KEY in contents)
             return host, {TUNNEL_KEY: key, **host.files}
-    if len(hosts) == 2 and (device := _choose_watchdog(hosts, parse_draft(files))):
+    if len(hosts) == 2 and (device := watchdog.choose_device(hosts, parse_draft(files))):
         requested = replace(requested, pair_watchdog=device)
         files[HBCORE_YAML] = render_files(requested)[HBCORE_YAML].encode()
     if requested.services and (running_on := plan.plan_services(hosts, files, None).running_on):
         files["haresources"] = render_files(replace(requested, prefer=running_on[0]))["haresources"].encode()
     return hosts[0], files
-
-
-def _choose_watchdog(hosts: Sequence[Host], config: ClusterConfig) -> str:
-    """Return the `pair_watchdog` of a new pair, or "". It takes effect once the pair has fence devices."""
-    offers = {}
-    for host in hosts:
-        try:
-            offers[host.node] = host.channel.query(pair_watchdog.build_request(config))
-        except ControlError:  # the host's release does not know the request
-            return ""
-    return pair_watchdog.select_device(offers)[0]
 
 
 def _resolve_options(options: SetupOptions, hosts: Sequence[Host]) -> InitOptions:
@@ -354,6 +345,7 @@ def _verify(
     hosts: Sequence[Host],
     config: ClusterConfig,
     options: SetupOptions,
+    added_watchdog: str,
     on_progress: ProgressCallback,
     timeout_s: float,
 ) -> ProvisionOutcome:
@@ -368,6 +360,8 @@ def _verify(
         for group in status.groups
         if group.state == "started"
     ]
+    if added_watchdog:
+        watchdog.add(first, added_watchdog, on_progress)
     if options.test_failover:
         groups = (g for g in config.groups if not options.address or _has_address(g, options.address))
         request = RunFailoverTest(group=next(groups).name)

@@ -77,6 +77,8 @@ MESSAGES: dict[str, str] = {
     "set pair_watchdog off`",
     "pair-watchdog-prepared": "Once both nodes have a fence device, the watchdog {device} resets a node on which "
     "hbcored hangs for {seconds} s. If the device is missing, hbcored loads softdog.",
+    "pair-watchdog-planned": "The watchdog {device} will reset a node on which hbcored hangs for {seconds} s "
+    "(`pair_watchdog` in hbcore.yaml). If the device is missing, hbcored loads softdog.",
     "pair-watchdog-omitted": "no watchdog is added, so a hung owner will need an operator: {reason}",
     "pair-watchdog-unused": "the watchdog {device} will be disarmed, because `pair_watchdog` applies only while both "
     "nodes have a fence device",
