@@ -89,7 +89,7 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
     """Return why this node neither has a proof that the group's home is off nor can get one by fencing; or None."""
     node = find_unproven_home(state, group, now_ns)
     if not node:
-        return None
+        return find_confirmation_refusal(state, group, now_ns)
     peer = state.peers[node]
     if peer.state(now_ns) is PeerState.NEVER_SEEN:
         return Refusal("fence-node-awaited", {"node": node})
@@ -104,6 +104,13 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
     if peer.fence_attempt.started_ns or state.is_being_fenced(node):
         return Refusal("fence-in-progress", {"node": node})
     return None
+
+
+def find_confirmation_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal | None:
+    """Return a refusal if the end of the group's delay would only leave it waiting for a confirmation; or None."""
+    if not eligibility.awaits_confirmation(state, group, now_ns):
+        return None
+    return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": state.peer.name})
 
 
 def choose_target(state: EngineState, group: Group, now_ns: int) -> str | Refusal:

@@ -303,6 +303,12 @@ def _build_move_step(
     return step
 
 
+def _build_confirmation_step(state: EngineState, group: Group) -> PlanStep:
+    """Return the step of a group that this node of a pair cannot start before `hbctl fence confirm`."""
+    args = (("previous_owner", state.peer.name),)
+    return PlanStep("blocked", group.name, state.node_name, code=Obstacle.NEEDS_PROOF, args=args)
+
+
 def _block_by_constraint(state: EngineState, step: PlanStep, targets: Mapping[str, str]) -> PlanStep:
     """Return a "blocked" step for a move or start that only a constraint keeps out of the placement `targets`."""
     node = step.to or step.node
@@ -359,7 +365,9 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
         source = find_active_node(state, group, now_ns)
         if name in planned or target in ("", source, before[name]):
             continue
-        if source:
+        if eligibility.awaits_confirmation(state, group, now_ns):
+            added.append(_build_confirmation_step(state, group))
+        elif source:
             code = _explain_move(state, group, source, target)
             added.append(PlanStep("move", name, source, target, code=code))
         else:
@@ -367,7 +375,8 @@ def _add_consequences(state: EngineState, plan: CommandPlan, now_ns: int) -> Com
     stops = _build_dependent_stops(
         state, plan, [name for name in targets if before[name] and not targets[name]], now_ns
     )
-    expected = [(step.subject, step.to or step.node) for step in added] + [(step.subject, "") for step in stops]
+    expected = [(step.subject, step.to or step.node) for step in added if step.kind != "blocked"]
+    expected += [(step.subject, "") for step in stops]
     steps = (*stops, *plan.steps, *added)
     fences = [
         fence
@@ -901,6 +910,8 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if step.kind == "blocked":
         expected = ()
+    elif eligibility.awaits_confirmation(state, group, now_ns):
+        step, expected = _build_confirmation_step(state, group), ()
     elif not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
         if not location or report is None or report.state in STOPPED_STATES:
@@ -952,6 +963,8 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
             raise CommandRefusedError(refusal.code, **refusal.args)
         if group.definition.has_manual_failover:
             warnings.append(("failover-may-lose-writes", (("group", group.name), ("node", node))))
+        elif refusal := failover.find_confirmation_refusal(state, group, now_ns):
+            raise CommandRefusedError(refusal.code, **refusal.args)
         else:  # a temporary pin ends the delay, and the takeover then gets its usual proof
             owner = delayed_takeover.find_lost_owner(state, group, now_ns) or group.election.vote
             steps += _forecast_fencing(state, group, owner, now_ns)
@@ -1389,16 +1402,15 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
     warnings = [(loss, args), ("promote-may-split", args), *_warn_of_missed_changes(state)]
     expected: tuple[tuple[str, str], ...] = ((group.name, node),)
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if is_silent and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
-        method = state.config.fence_method(other, group.definition)
-        if method == "device":
-            steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
-        elif method == "manual" and not state.uses_majority and not group.is_owner:
-            steps = [
-                PlanStep("blocked", group.name, node, code=Obstacle.NEEDS_PROOF, args=(("previous_owner", other),))
-            ]
-            warnings.append(("promote-awaits-confirmation", args))
-            expected = ()
+    if eligibility.awaits_confirmation(state, group, now_ns):
+        steps, expected = [_build_confirmation_step(state, group)], ()
+        warnings.append(("promote-awaits-confirmation", args))
+    elif (
+        is_silent
+        and other in state.config.fenceable_nodes
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+    ):
+        steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
     plan = CommandPlan(command, tuple(steps), tuple(warnings), level=CONSENT_LEVEL, expected=expected)
     return _add_homes(state, plan, dict(plan.expected))
 

@@ -162,6 +162,14 @@ def must_wait_for_peer(state: EngineState, group: Group, now_ns: int) -> bool:
     return not was_running_here and state.peer.state(now_ns) is PeerState.LOST
 
 
+def awaits_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if this node of a pair takes the group from its lost peer only after `hbctl fence confirm`."""
+    if state.uses_majority or not group.exclusive or group.is_owner or state.peer.state(now_ns) is not PeerState.LOST:
+        return False
+    is_manual = state.config.fence_method(state.peer.name, group.definition) == "manual"
+    return is_manual and not off.permits(state, state.peer, off.Purpose.TAKE_OVER_IN_PAIR, now_ns)
+
+
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:
     """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
     yield from _maintenance_blockers(state, node, group, now_ns)

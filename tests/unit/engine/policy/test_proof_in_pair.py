@@ -9,6 +9,7 @@ from hbcore.api.analysis.incidents import list_incidents
 from hbcore.engine.controller import find_obstacle
 from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.operator.what_if import forecast_from_config
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, Timing
 from hbcore.model.effects import PublishReport
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
@@ -95,6 +96,30 @@ def test_owner_that_reboots_needs_no_operator() -> None:
     sim.node(1).boot()
     run_exclusively(sim, 3)
     assert len(nodes_running(sim)) == 1
+
+
+@pytest.mark.parametrize(("before", "verb"), [("group-stop", CommandVerb.START), ("standby", CommandVerb.ONLINE)])
+def test_plan_promises_no_start_that_needs_a_confirmation(before: str, verb: CommandVerb) -> None:
+    sim = MajoritySim(PAIR)
+    survivor, (name, _) = sim.node(2), DB
+    node, group = ("node2", "") if verb is CommandVerb.ONLINE else ("", name)
+    assert survivor.run_command(before, node, group) == ""
+    run_exclusively(sim, 1)
+    sim.node(1).power_off()
+    run_exclusively(sim, 1.5)
+    assert survivor.engine is not None
+    plan = survivor.engine.plan(survivor.now, Command(verb, node, group))
+    assert (plan.steps[-1].kind, plan.steps[-1].code, plan.expected) == ("blocked", Obstacle.NEEDS_PROOF, ())
+
+
+def test_move_ends_a_delay_only_after_the_confirmation() -> None:
+    sim = lose_owner(with_takeover_delay(PAIR, 60 * SECOND))
+    survivor, (name, _) = sim.node(2), DB
+    assert survivor.run_command("group-move", "node2", name) == "failover-needs-confirmation"
+    assert survivor.run_command("fence", "node1") == ""
+    assert survivor.run_command("group-move", "node2", name) == ""
+    run_exclusively(sim, 2)
+    assert nodes_running(sim) == ["node2"]
 
 
 def standby(config: ClusterConfig = DATABASE) -> SingleNode:
