@@ -180,4 +180,4 @@ class AlarmsPage(InputView, TableDetailView):
     def _ask_for_consent(self, actions: Sequence[Action]) -> None:
         """Open a dialog for each action in turn, until the user cancels one."""
         if actions:
-            self.app.confirm(actions[0], on_close=lambda sent: sent and self._ask_for_consent(actions[1:]))
+            self.app.confirm(actions[0], on_close=lambda sent: self._ask_for_consent(actions[1:] if sent else ()))
