@@ -21,8 +21,9 @@ from hbcore.admin.dispatch import ChangePlan, ProgressCallback
 from hbcore.api.client.last_command import forget_last_command
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.base import ChangeRequest, QueryRequest
+from hbcore.api.requests.group import AddGroup
 from hbcore.api.schema.base import Message
-from hbcore.api.schema.changes import ApplyResult, DraftResult, OverlapQuestion
+from hbcore.api.schema.changes import ApplyResult, DraftResult, FencingQuestion, OverlapQuestion
 from hbcore.cli import render
 from hbcore.cli.command import Invocation
 from hbcore.cli.consent import ask_name, require_consent
@@ -59,6 +60,10 @@ def review_and_apply(invocation: Invocation, channel: AdminChannel, request: Cha
     if exclusive := ask_exclusive(invocation, preview.overlap):
         request = request.with_exclusive(exclusive)
         preview = channel.preview(request)
+    if isinstance(request, AddGroup) and (offer := preview.storage_fencing) and _can_ask(invocation):
+        is_wanted = _ask_question(offer, "fencing-offer-prompt")
+        request = msgspec.structs.replace(request, storage_fencing="yes" if is_wanted else "no")
+        preview = channel.preview(request)
 
     def apply(on_progress: ProgressCallback) -> ApplyResult:
         return channel.apply(request, preview.base, on_progress, reason=invocation.reason, wait=invocation.wait)
@@ -71,16 +76,24 @@ def ask_exclusive(invocation: Invocation, overlap: OverlapQuestion | None) -> st
 
     Returns "" if there is no question or nobody to ask. A dry run never asks.
     """
-    if overlap is None or invocation.dry_run or not invocation.is_interactive:
+    if overlap is None or not _can_ask(invocation):
         return ""
+    return "false" if _ask_question(overlap, "overlap-prompt") else "true"
+
+
+def _can_ask(invocation: Invocation) -> bool:
+    return invocation.is_interactive and not invocation.dry_run
+
+
+def _ask_question(question: OverlapQuestion | FencingQuestion, prompt_code: str) -> bool:
     lines = [
-        overlap.question.text,
-        overlap.advice.text,
-        "  " + format_message("overlap-if-no", outcome=overlap.if_no.text),
-        "  " + format_message("overlap-if-yes", outcome=overlap.if_yes.text),
+        question.question.text,
+        question.advice.text,
+        "  " + format_message("overlap-if-no", outcome=question.if_no.text),
+        "  " + format_message("overlap-if-yes", outcome=question.if_yes.text),
     ]
     print_notice("\n".join(render.wrap_lines(lines, shutil.get_terminal_size().columns)))
-    return "false" if ask_yes_no(format_message("overlap-prompt")) else "true"
+    return ask_yes_no(format_message(prompt_code))
 
 
 def review_plan(invocation: Invocation, plan: ChangePlan) -> int:
@@ -158,7 +171,7 @@ def _print_outcome(invocation: Invocation, preview: DraftResult, result: ApplyRe
             "messages": result.messages,
         }
         error = ControlError("review-refused").message if preview.has_errors else result.refusal
-        hidden = ("base", "refusal", "unconfirmed", "overlap")
+        hidden = ("base", "refusal", "unconfirmed", "overlap", "storage_fencing")
         shown = {name: value for name, value in msgspec.to_builtins(preview).items() if name not in hidden}
         shown |= shown.pop("details", {}) | result.details
         print_json({**outcome, **shown, **({"error": error} if error else {})})

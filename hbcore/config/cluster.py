@@ -26,6 +26,7 @@ from hbcore.config.parsers.haresources import GroupLine, format_resource
 from hbcore.config.parsers.hbcore_yaml import GroupOptions, HbcoreYaml
 from hbcore.config.parsers.params import apply_params
 from hbcore.config.source_address import check_source_addresses
+from hbcore.config.storage_fencing import complete_devices
 from hbcore.config.storage_order import check_mount_order
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
@@ -116,7 +117,7 @@ def build_draft(parsed: ParsedFiles, node: str | None = None) -> tuple[ClusterCo
         ping_groups=parsed.ha_cf.ping_groups,
         witnesses=witnesses,
         majority=parsed.yaml.majority_line > 0,
-        fencing=parsed.yaml.fencing,
+        fencing=complete_devices(parsed.yaml.fencing, groups),
         alerts=parsed.yaml.alerts,
         accepted_risks=parsed.yaml.accepted_risks,
         watchdog=parsed.ha_cf.watchdog or "",

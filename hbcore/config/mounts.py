@@ -137,10 +137,13 @@ def mounts_block_device(resource: Resource) -> bool:
 def is_writable_local_mount(resource: Resource) -> bool:
     """True for a file system that two nodes would corrupt by mounting it at the same time."""
     _, _, fstype = resource.filesystem or ("", "", "")
-    if not mounts_block_device(resource) or fstype in (*CLUSTER_FILE_SYSTEMS, *_READ_ONLY_FILE_SYSTEMS):
-        return False
+    return mounts_block_device(resource) and fstype not in CLUSTER_FILE_SYSTEMS and not is_read_only_mount(resource)
+
+
+def is_read_only_mount(resource: Resource) -> bool:
+    _, _, fstype = resource.filesystem or ("", "", "")
     modes = [option for option in resource.mount_options if option in ("ro", "rw")]
-    return not modes or modes[-1] == "rw"  # mount(8): the last option wins
+    return fstype in _READ_ONLY_FILE_SYSTEMS or modes[-1:] == ["ro"]  # mount(8): the last option wins
 
 
 def split_share(device: str) -> tuple[str, str]:

@@ -38,11 +38,11 @@ from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import build_status, compute_alarm_flags
 from hbcore.daemon.api.status_inputs import StatusInputs
 from hbcore.daemon.config_follower import ConfigFollower
+from hbcore.daemon.drivers import scsi_fencing
 from hbcore.daemon.drivers.disks import ReleaseCheck, StandbyClaims
 from hbcore.daemon.drivers.fencing import Fencer, prepare_devices
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
-from hbcore.daemon.drivers.scsi_fencing import ScsiKeyMonitor
 from hbcore.daemon.drivers.unit_gates import UnitGateDriver
 from hbcore.daemon.executor import EffectExecutor
 from hbcore.daemon.hot_restart import HandoverCoordinator
@@ -57,6 +57,7 @@ from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.monitors.shared_disks import iter_required_disks, watch_disks
 from hbcore.daemon.monitors.split_brain import SplitBrainMonitor
+from hbcore.daemon.monitors.unlisted_disks import watch_unlisted_disks
 from hbcore.daemon.priority import PriorityBoost
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
@@ -135,7 +136,7 @@ class DaemonLoop:
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
-        self._split_brains = SplitBrainMonitor(state_dir, self._event_log.write)
+        self._split_brains = SplitBrainMonitor(state_dir, self._event_log.write, self._tasks.spawn)
         self._inputs.split_brains = self._split_brains.unacknowledged
         self._inputs.uptimes = (
             handover_files.take(self._runtime / UPTIME_FILE, Uptimes, resumed=hello.resumed) or Uptimes()
@@ -179,6 +180,8 @@ class DaemonLoop:
             log=self._event_log.write,
             is_disk_locked=lambda: bool(self._scsi_key.error),
             get_held_groups=lambda: self._follower.held_groups,
+            get_unlisted_groups=lambda: {disk.group.name for disk in self._inputs.unlisted_disks},
+            get_awaited_disks=lambda: self._scsi_key.awaited_disks,
         )
         search_paths = build_agent_paths(Path(hello.config_dir))
         env = self._environment = build_environment(hello.node, Path(hello.config_dir), config.log_options)
@@ -213,13 +216,14 @@ class DaemonLoop:
         )
         fence_devices = prepare_devices(config.fencing, Path(hello.config_dir))
         self._fencer = Fencer(fence_devices, self._step, self._tasks.spawn, hello.node)
-        self._scsi_key = ScsiKeyMonitor(
+        self._scsi_key = scsi_fencing.ScsiKeyMonitor(
             fence_devices,
             hello.node,
-            self._runtime / "disk-keys",
+            self._runtime / scsi_fencing.STATE_FILE,
             self._on_scsi_key_changed,
             lambda disk: self._log("disk-fenced", {"disk": disk, "node": hello.node}, "error"),
             self._may_run_exclusive_group,
+            lambda: self._engine.state.live_peers(clock.now_ns()),
         )
         self._hooks = HookRunner(
             node=hello.node,
@@ -392,6 +396,7 @@ class DaemonLoop:
     def _restart_config_monitors(self) -> None:
         self._tasks.restart("secrets", self._secrets.watch(self._peers.fetch_secrets, self._log))
         self._tasks.restart("disks", self._watch_disks())
+        self._tasks.restart("unlisted-disks", self._watch_unlisted_disks())
         self._tasks.restart("softdog", self._provide_watchdog())
 
     async def _provide_watchdog(self) -> None:
@@ -627,6 +632,12 @@ class DaemonLoop:
         async for missing in watch_disks(list(iter_required_disks(self._engine.state.config.groups, self._hello.node))):
             self._inputs.missing_disks = missing
         self._inputs.missing_disks = ()
+
+    async def _watch_unlisted_disks(self) -> None:
+        async for unlisted in watch_unlisted_disks(self._engine.state.config):
+            if unlisted != list(self._inputs.unlisted_disks):
+                self._inputs.unlisted_disks = unlisted
+                await self._interfaces.refresh()
 
     def _is_communicating(self) -> bool:
         """True once a peer's heartbeat has arrived or initdead has passed, as in the legacy heartbeat daemon."""

@@ -22,7 +22,14 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import reconcile
-from hbcore.engine.groups.blockers import AWAITS_OTHER_NODES, CONSTRAINT_BLOCKERS, SCRIPT_MISSING, Blocker, Obstacle
+from hbcore.engine.groups.blockers import (
+    AWAITS_OTHER_NODES,
+    CONSTRAINT_BLOCKERS,
+    DISK_LOCKED,
+    SCRIPT_MISSING,
+    Blocker,
+    Obstacle,
+)
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
     ACTIVE_PHASES,
@@ -218,8 +225,8 @@ def _find_resource_obstacle(state: EngineState, group: Group, now_ns: int) -> st
         return home.find_blocker(state, group, state.node_name, now_ns) or Blocker.NOT_HOME
     if not dependents.may_start(state, group):
         return Blocker.AFTER
-    if group.environment.problem == Blocker.HOST_NOT_INSPECTED:
-        return Blocker.HOST_NOT_INSPECTED
+    if group.environment.problem in (Blocker.HOST_NOT_INSPECTED, DISK_LOCKED):  # an edit may have added a disk
+        return group.environment.problem
     return _find_exclusion_blocker(state, group, now_ns)
 
 

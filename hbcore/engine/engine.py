@@ -155,7 +155,7 @@ class Engine:
             # The confirmation holds only if pulse has been listening ever since, and has not heard the peer.
             same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
             if off is not None and same_run and max(pulse_started_ns, peer.heard_ns) < off.at_ns:
-                peer.confirm_off(off.at_ns, by_device=off.by_device)
+                peer.confirm_off(off.at_ns, by_device=off.by_device, is_lockout=off.is_lockout)
                 membership.may_start_alone = off.may_start_alone
         # A node that was confirmed off may have returned, and forced quorum, while this one was down.
         overrides = (

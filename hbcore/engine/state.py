@@ -749,6 +749,18 @@ class EngineState:
         """True if a lost node that has a fence device must be fenced before the group is taken over from it."""
         return group.exclusive or self.config.fences_all_groups
 
+    def get_fencing_config(self, group: Group) -> ClusterConfig:
+        """Return the configuration by which to judge the group's fencing, given what this host knows of its disks."""
+        return self.config.without_lockouts() if group.environment.has_unlisted_disk else self.config
+
+    def is_lockout_proof(self, node: str, group: Group) -> bool:
+        """True if the group may start elsewhere once storage fencing has locked `node` out."""
+        return self.get_fencing_config(group).is_lockout_proof(node, group.definition)
+
+    def can_fence(self, node: str, group: Group) -> bool:
+        """True if fencing `node` can prove that the group does no more harm there."""
+        return self.get_fencing_config(group).can_fence(node, group.definition)
+
     def is_being_fenced(self, node: str) -> bool:
         return self.overrides.get(FencingOverride, node) is not None
 
@@ -863,6 +875,7 @@ class EngineState:
                 confirmation.serial,
                 confirmation.by_device,
                 self.membership.may_start_alone,
+                confirmation.is_lockout,
             )
         return StoredState(
             groups,

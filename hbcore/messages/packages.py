@@ -33,6 +33,7 @@ PACKAGES = {
     "iptables": PackageNames("iptables-persistent", "iptables-persistent", "iptables-nft-services"),
     "pacemaker": PackageNames("pacemaker pacemaker-cli-utils", "pacemaker pacemaker-cli-utils", "pacemaker"),
     "resource-agents": PackageNames("resource-agents", "resource-agents-base resource-agents-extra", "resource-agents"),
+    "sg3-utils": PackageNames("sg3-utils", "sg3-utils", "sg3_utils"),
 }
 
 

@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import Literal
 
 from msgspec import Struct, msgpack
+from msgspec.structs import replace
 
 from hbcore.model.override import Override
 
@@ -689,6 +690,8 @@ class FenceDevice(Struct, frozen=True):
         secrets: (option, path) pairs for options whose value is read from a file, as in `Resource.secrets`.
         reboot: Power the node on again after fencing it.
         batch: A node's devices with the same non-zero number must all be off at once, e.g. redundant power supplies.
+        follows_groups: Storage fencing whose option `devices` is not configured, but derived from the groups.
+        covered_groups: The groups that can write nowhere once this storage fence device has locked the node out.
     """
 
     node: str
@@ -699,6 +702,8 @@ class FenceDevice(Struct, frozen=True):
     reboot: bool = True
     batch: int = 0
     location: SourceLocation = SourceLocation("")
+    follows_groups: bool = False
+    covered_groups: tuple[str, ...] = ()
 
     @property
     def delay_ns(self) -> int:
@@ -714,7 +719,18 @@ class FenceDevice(Struct, frozen=True):
     @property
     def reserved_disks(self) -> tuple[str, ...]:
         """The disks on which its node registers a SCSI reservation key."""
-        return tuple(dict(self.options).get("devices", "").split(",")) if self.is_storage_fence else ()
+        disks = dict(self.options).get("devices", "") if self.is_storage_fence else ""
+        return tuple(disks.split(",")) if disks else ()
+
+    @property
+    def reservation_key(self) -> int:
+        """The key that its node registers, for storage fencing."""
+        return int(dict(self.options).get("key", "0"), 16)
+
+    @property
+    def lacks_disks(self) -> bool:
+        """True for storage fencing that follows the groups, while none of them has a disk."""
+        return self.follows_groups and not self.reserved_disks
 
     @property
     def is_reset_only(self) -> bool:
@@ -813,35 +829,66 @@ class ClusterConfig(Struct, frozen=True):
         """True if non-exclusive groups also need fencing, because a pair cannot probe whether they have stopped."""
         return not self.trusts_arp and not self.uses_majority
 
-    def list_reserving_nodes(self, new: ClusterConfig) -> set[str]:
-        """Return the nodes that would be the first to reserve a disk, which locks out others until they register."""
-        reserved = {disk for device in self.fencing for disk in device.reserved_disks}
-        return {device.node for device in new.fencing if not reserved.issuperset(device.reserved_disks)}
+    @property
+    def reserved_disks(self) -> set[str]:
+        """The disks on which any node registers a SCSI reservation key."""
+        return {disk for device in self.fencing for disk in device.reserved_disks}
+
+    def list_reserving_nodes(self, new: ClusterConfig, group: GroupDef) -> set[str]:
+        """Return the nodes that might be the first to reserve a disk of the running group, if `new` is loaded.
+
+        The group's writes would then fail until its owner has registered a key too. A list that was written by hand
+        may name any disk. One that follows the groups adds nothing that a group uses if all its disks are reserved.
+        """
+        mounts = (resource.filesystem for resource in group.resources if resource.is_storage)
+        has_disk = not group.drbd_resources and any(mount is None or not is_network_share(mount[0]) for mount in mounts)
+        is_reserved = any(device.follows_groups and group.name in device.covered_groups for device in self.fencing)
+        devices = (device for device in new.fencing if (has_disk and not is_reserved) or not device.follows_groups)
+        return {device.node for device in devices if not self.reserved_disks.issuperset(device.reserved_disks)}
 
     def fence_method(self, node: str, group: GroupDef | None = None) -> FenceMethod:
         """Return how the cluster establishes that `node`, once lost, no longer runs an exclusive group.
 
         Args:
             node: The lost node.
-            group: The group. Without one, the result is the weakest method that applies to any group.
+            group: The group. Without one, any fence device counts, and otherwise the weakest method of any group.
 
         Returns:
-            "device": Its fence device confirms it. A watchdog then does not count.
+            "device": Its fence device confirms it. A watchdog never counts for a node that has one.
             "watchdog": A majority waits until the node's watchdog must have reset it.
             "manual": The group waits for `hbctl fence confirm`.
             "timeout": Its only peer presumes it, after probes have gone unanswered for long enough. Only a group with
                 `unfenced_disk: accept` and an automatic failover permits that.
             "not-needed": It is a witness.
         """
-        if node in self.fenceable_nodes:
+        has_device = node in self.fenceable_nodes
+        if has_device and (group is None or self.can_fence(node, group)):
             return "device"
         if node in self.witnesses:
             return "not-needed"
         if self.uses_majority:
-            return "watchdog" if self.watchdog else "manual"
+            return "watchdog" if self.watchdog and not has_device else "manual"
         groups = self.groups if group is None else (group,)
         is_accepted = any(one.exclusive and one.accepts_unfenced_disk and not one.has_manual_failover for one in groups)
         return "timeout" if is_accepted else "manual"
+
+    def can_fence(self, node: str, group: GroupDef) -> bool:
+        """True if one of the node's fence devices can prove that the group does no more harm there."""
+        return self.has_power_device(node) or (node in self.fenceable_nodes and self.is_lockout_proof(node, group))
+
+    def is_lockout_proof(self, node: str, group: GroupDef) -> bool:
+        """True if the group may start elsewhere once `node` is locked out (`hbcore.config.storage_fencing`)."""
+        devices = (device for device in self.fencing if device.node == node)
+        needs_proof = group.exclusive or group.has_manual_failover
+        return not needs_proof or any(group.name in device.covered_groups for device in devices)
+
+    def without_lockouts(self) -> ClusterConfig:
+        """Return the configuration as it applies to a group with a disk that a storage fence device omits."""
+        return replace(self, fencing=tuple(replace(device, covered_groups=()) for device in self.fencing))
+
+    def has_power_device(self, node: str) -> bool:
+        """True if at least one of the node's fence devices powers it off or resets it."""
+        return any(device.node == node and not device.is_storage_fence for device in self.fencing)
 
     def has_power_fencing(self, node: str) -> bool:
         """True if a successful fence of the node means that it was powered off or reset."""
@@ -930,6 +977,7 @@ class ClusterConfig(Struct, frozen=True):
                 "grace-ns": timing.grace_ns,
                 "stop-allowance-ns": timing.stop_allowance_ns,
                 **_omit_empty({"fence-delay-offset-ns": timing.fence_delay_ns - DEFAULT_FENCE_DELAY_NS}),
+                **_omit_empty({"default-disks": [device.node for device in self.fencing if device.follows_groups]}),
                 **_omit_empty({"arp-untrusted": not self.trusts_arp}),
             }
         )

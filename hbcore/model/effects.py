@@ -126,6 +126,7 @@ class StoredConfirmation(Struct, frozen=True):
     at_ns: int
     by_device: bool
     may_start_alone: bool = False  # see LocalMembership
+    is_lockout: bool = False  # see `off.Confirmation`
 
 
 class StoredState(Struct, frozen=True):
@@ -242,6 +243,7 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     keep_off: bool = False  # the node must not come back by itself, or it could join a majority that excludes this node
     min_off_ns: int = 0  # how long the node stays off before it is powered on again
     lacks_sbd: bool = False  # fence_sbd would report success without resetting the node
+    needs_power: bool = False  # a lockout from the shared disks would not help
 
 
 class PermitFence(Struct, frozen=True, tag="permit-fence"):

@@ -65,6 +65,7 @@ class GroupEnvironment(Struct, frozen=True):
         no_carrier: The interfaces of the group's addresses that have no carrier.
         address_devices: (address, interface) for each of the group's addresses that is not on `device`.
         has_address: One of the group's addresses is configured on this host, by hbcored or anyone else.
+        has_unlisted_disk: The group needs a disk that the `devices` of a storage fence device omit.
     """
 
     group: str
@@ -75,6 +76,7 @@ class GroupEnvironment(Struct, frozen=True):
     no_carrier: tuple[str, ...] = ()
     address_devices: tuple[tuple[str, str], ...] = ()
     has_address: bool = False
+    has_unlisted_disk: bool = False
 
     def device_of(self, ip: str) -> str:
         """Return the interface for one of the group's addresses."""
@@ -355,6 +357,7 @@ class FenceFinished(Struct, frozen=True, tag="fence-finished"):
     node: str
     incarnation: int  # copied from the request
     error: str = ""  # "" if the device confirmed that the node is off
+    is_lockout: bool = False  # the device only confirmed that the node cannot write to the shared disks
 
 
 class NodeListMismatch(Struct, frozen=True, tag="node-list-mismatch"):

@@ -264,6 +264,8 @@ class ForcedQuorumOverride(OverrideBase, frozen=True, tag="forced"):
 class OffProof(StrEnum):
     """How it is known that an incarnation has ended."""
 
+    # The wire format has no value for a lockout. So for a node with storage fencing, DEVICE means no more than that,
+    # and the success of its power device is recorded as OPERATOR.
     OPERATOR = "operator"
     DEVICE = "device"
     DEPARTURE = "left"  # a node has heard its clean shutdown; the machine may still be running

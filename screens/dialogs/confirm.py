@@ -14,6 +14,7 @@ from __future__ import annotations
 import math
 import time
 
+import msgspec
 from textual import getters, work
 from textual.app import ComposeResult
 from textual.binding import Binding
@@ -25,6 +26,7 @@ from textual.widgets import Button, Input, Label
 from hbcore.api.client.public import ControlError
 from hbcore.api.requests.base import ChangeRequest
 from hbcore.api.requests.config import build_undo_request
+from hbcore.api.requests.group import AddGroup
 from hbcore.api.schema.actions import CONSENT_LEVEL, NAME_LEVEL, Action, ActionPlan, PlannedEffect
 from hbcore.api.schema.changes import DraftResult
 from hbcore.messages import format_message
@@ -41,7 +43,7 @@ from hbtui.widgets.form import SingleClickButton, set_label
 from hbtui.widgets.key_line import KeyHint, KeyLine
 from screens.base import BaseApp
 from screens.dialogs.command_options import CommandOptions
-from screens.dialogs.overlap import OverlapDialog
+from screens.dialogs.overlap import FencingOfferDialog, OverlapDialog
 
 CONFIRM_DELAY_S = 3.0
 MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
@@ -279,6 +281,10 @@ class ConfirmDialog(ModalScreen[bool]):
             self.operation.preview = None
             self.app.push_screen(OverlapDialog(preview.overlap), self.answer_overlap)
             return
+        if isinstance(preview, DraftResult) and preview.storage_fencing is not None:
+            self.operation.preview = None
+            self.app.push_screen(FencingOfferDialog(preview.storage_fencing), self.answer_fencing_offer)
+            return
         self.is_loading = False
         self.paint()
         confirmed_early = self.confirmed_early
@@ -299,6 +305,15 @@ class ConfirmDialog(ModalScreen[bool]):
         self.confirmed_early = False
         if exclusive and isinstance(self.operation.command, ChangeRequest):
             self.operation.command = self.operation.command.with_exclusive(exclusive)
+            self.refresh_preview()
+        else:
+            self.call_later(self.action_leave)
+
+    def answer_fencing_offer(self, answer: str | None) -> None:
+        """Preview the change with the answer to `DraftResult.storage_fencing`, or close the dialog without one."""
+        self.confirmed_early = False
+        if answer and isinstance(self.operation.command, AddGroup):
+            self.operation.command = msgspec.structs.replace(self.operation.command, storage_fencing=answer)
             self.refresh_preview()
         else:
             self.call_later(self.action_leave)

@@ -1,4 +1,4 @@
-"""The question whether two copies of a service may run at once, for the group wizard and the setup flow.
+"""The questions about a new group: whether two copies may run at once, and whether to set up storage fencing.
 
 The safe answer has the initial focus. `y` is not a key here, because it confirms the dialog or step underneath.
 """
@@ -13,7 +13,7 @@ from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button
 
-from hbcore.api.schema.changes import OverlapQuestion
+from hbcore.api.schema.changes import FencingQuestion, OverlapQuestion
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import discard_typeahead
@@ -38,16 +38,18 @@ class OverlapDialog(ModalScreen[str]):
         Binding("right", "app.focus_next", show=False),
     ]
     AUTO_FOCUS = "#no"
+    TITLE_CODE = "tui-overlap-title"
+    YES, NO = "false", "true"
 
     app = getters.app(BaseApp)
 
-    def __init__(self, question: OverlapQuestion) -> None:
+    def __init__(self, question: OverlapQuestion | FencingQuestion) -> None:
         super().__init__()
         self.question = question
 
     def compose(self) -> ComposeResult:
         with VerticalScroll(id="overlap", classes="dialog", can_focus=False) as dialog:
-            dialog.border_title = Content(format_message("tui-overlap-title"))
+            dialog.border_title = Content(format_message(self.TITLE_CODE))
             yield Bar(id="question")
             with Horizontal(classes="button-row"):
                 yield SingleClickButton(_("No"), id="no", compact=True)
@@ -81,8 +83,15 @@ class OverlapDialog(ModalScreen[str]):
             self.focused.press()
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
-        self.action_answer("false" if event.button.id == "yes" else "true")
+        self.action_answer(self.YES if event.button.id == "yes" else self.NO)
 
-    def action_answer(self, exclusive: str) -> None:
+    def action_answer(self, answer: str) -> None:
         if self.app.screen is self:
-            self.dismiss(exclusive)
+            self.dismiss(answer)
+
+
+class FencingOfferDialog(OverlapDialog):
+    """A dialog that is dismissed with `AddGroup.storage_fencing`, or with "" if it is canceled."""
+
+    TITLE_CODE = "tui-fencing-offer-title"
+    YES, NO = "yes", "no"

@@ -41,6 +41,7 @@ NOT_IN_DIGEST = {
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
     *("version", "overrides"),  # heartbeats carry them separately
     "pair_watchdog",  # no node relies on that of its peer
+    "fencing.covered_groups",  # follows from the groups and the other settings of the device
     "accepted_risks",  # must not affect the engine, which compares the digests
     # only record where a setting came from
     *("applied_defaults", "groups.location", "groups.exclusive_reason", "groups.exclusive_source", "fencing.location"),

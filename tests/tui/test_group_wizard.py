@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from textual.widget import Widget
 
-from hbcore.admin import inventory, offline_agents, serve
+from hbcore.admin import fencing_offer, inventory, offline_agents, serve
 from hbcore.admin.dispatch import AdminContext, preview_change
 from hbcore.api.requests.group import AddGroup, EditGroup, GroupSettings
 from hbcore.api.schema.base import ApiStruct
@@ -273,6 +273,26 @@ async def test_review_asks_about_an_unlisted_service(
         await tui.press(*keys)
         request = (await tui.wait_for_preview()).operation.command
         assert isinstance(request, AddGroup) and request.settings.options["exclusive"] == exclusive
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("keys", "answer"), [(["enter"], "no"), (["tab", "enter"], "yes")])
+async def test_review_offers_storage_fencing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, keys: list[str], answer: str
+) -> None:
+    monkeypatch.setattr(fencing_offer, "make_offer", lambda *_: fencing_offer.FencingOffer(("/dev/sdx",)))
+    async with running_wizard(tmp_path, monkeypatch) as tui:
+        shutil.copy(tmp_path / "ha.d/resource.d/httpd", tmp_path / "ha.d/resource.d/Filesystem")
+        wizard = await open_wizard(tui, "a")
+        wizard.draft.resources[0].values[ADDRESS_KEY] = "192.168.100.101/24/eth0"
+        wizard.draft.resources[1:] = [parse_spec("Filesystem::/dev/sdx::/srv::ext4")]
+        await wizard.show_page("policy")
+        await tui.press("ctrl+r")
+        await wait_for_question(tui)
+        await tui.shows("Set up storage fencing")
+        await tui.press(*keys)
+        request = (await tui.wait_for_preview()).operation.command
+        assert isinstance(request, AddGroup) and request.storage_fencing == answer
 
 
 @pytest.mark.system

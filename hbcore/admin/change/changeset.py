@@ -683,10 +683,11 @@ def _require_no_lockout(rollout: Rollout, old_config: ClusterConfig, new_config:
     From then on, the owner's writes would fail until it has registered a key of its own.
     """
     exclusive_after = _find_exclusive_groups(new_config)
-    reserving = old_config.list_reserving_nodes(new_config)
-    for group in rollout.groups.values():
-        is_exclusive = group.exclusive or group.name in exclusive_after
-        if is_exclusive and group.node and (others := reserving - {group.node}):
+    for definition in old_config.groups:
+        group = rollout.groups.get(definition.name)
+        if group is None or not group.node or not (group.exclusive or group.name in exclusive_after):
+            continue
+        if others := old_config.list_reserving_nodes(new_config, definition) - {group.node}:
             raise ControlError("fence-storage-in-use", node=min(others), owner=group.node, group=group.display_name)
 
 

@@ -71,6 +71,8 @@ def describe_outcome(config: ClusterConfig, group: GroupDef) -> Problem | None:
 def _describe(config: ClusterConfig, group: GroupDef, step: PlanStep) -> Problem:
     awaits_fence = step.kind == "move" and step.outage_ns < 0  # possibly for a group that this one depends on
     severity, code = OUTCOMES["after-fencing" if awaits_fence else step.code]
+    if code == "power-loss-confirm" and step.node in config.fenceable_nodes:
+        code = "power-loss-confirm-storage"
     if code == "power-loss-confirm" and not config.uses_majority:  # a watchdog proves nothing to a single peer
         code = "power-loss-confirm-pair"
     args = {

@@ -130,6 +130,14 @@ def run_preflight(
         problems += _downgrade_errors(unsafe) if joining or committed else unsafe  # a boot may rename disks
     else:
         problems += mounts.find_mistyped_fstypes(draft)
+    if draft.storage_fenced_nodes:
+        from hbcore.admin.check import storage_fencing  # pulse keeps whatever is imported here
+
+        is_running = joining or bool(committed)  # the daemon raises an alarm instead, and waits for proof
+        found = storage_fencing.find_problems(
+            draft, local_node, asks_disks=options.is_on_node(draft) and not is_running
+        )
+        problems += _downgrade_errors(found) if is_running else found
     if config is not None:
         _add_valid_config_problems(problems, config, options)
     if has_errors(problems):

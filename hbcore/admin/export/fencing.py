@@ -97,6 +97,8 @@ def _add_levels(
 
 def _add_device(conversion: Conversion, device: FenceDevice, delay_ns: int) -> str:
     """Add the primitive of a fence device, and return its ID."""
+    if device.lacks_disks:  # Pacemaker does not derive them
+        conversion.error(device.location, "fencing-disks", agent=device.agent)
     secrets = conversion.read_secrets(device.secrets, device.location)
     timeout = format_duration(device.timeout_ns)
     stays_off = device.is_storage_fence or not (device.reboot or device.is_reset_only)

@@ -17,7 +17,11 @@ def list_hbcored_notes(before: ClusterConfig, after: ClusterConfig) -> list[Conf
     """Return a note for each exclusive group that a change adds or edits."""
     unfenced = [node for node in after.resource_nodes if after.fence_method(node) not in ("device", "watchdog")]
     unchanged = {group.digest() for group in before.groups}
-    names = [group.display_name for group in after.groups if group.exclusive and group.digest() not in unchanged]
+    edited = [group for group in after.groups if group.exclusive and group.digest() not in unchanged]
+    # The validation warns about a group that storage fencing does not cover.
+    names = [
+        group.display_name for group in edited if all(after.can_fence(node, group) for node in after.fenceable_nodes)
+    ]
     if unfenced:
         return [_make_note("review-unfenced", "haresources", group=name, nodes=", ".join(unfenced)) for name in names]
     return [_make_note("review-fenced", "haresources", group=name) for name in names]

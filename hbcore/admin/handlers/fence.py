@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin import fence_metadata, name_matching, pair_watchdog
+from hbcore.admin import fence_metadata, fencing_offer, name_matching, pair_watchdog
 from hbcore.admin.change.rollout import Rollout, query_peers
 from hbcore.admin.change.staging import problem_to_api
 from hbcore.admin.check.preflight import get_local_node_name
@@ -39,9 +39,11 @@ from hbcore.api.requests.fence import (
     FenceCheck,
     FenceDeviceInfo,
     FencingInfo,
+    InspectReservations,
     ListFenceAgents,
     ListFenceDevices,
     RemoveFenceDevice,
+    ReservationSupport,
     WatchdogOffer,
 )
 from hbcore.api.schema.agents import AgentDetails
@@ -51,6 +53,7 @@ from hbcore.config.edit import yaml_edit
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.config.parsers.fence_devices import AGENT_NAME, CUTS_POWER, TOGETHER, needs_power_declaration
 from hbcore.config.parsers.params import FILE_SUFFIX
+from hbcore.config.storage_fencing import complete_devices
 from hbcore.daemon.drivers.fencing import (
     EXIT_OFF,
     batch_devices,
@@ -107,6 +110,8 @@ def _describe_devices(config: ClusterConfig) -> Iterator[tuple[FenceDevice, Fenc
         for level, batch in enumerate(batch_devices([device for device in config.fencing if device.node == node]), 1):
             for device in batch:
                 params = dict(device.options) | {name + FILE_SUFFIX: path for name, path in device.secrets}
+                if device.follows_groups:  # a form that is filled from these must not turn them into a fixed list
+                    del params["devices"]
                 if needs_power_declaration(device.agent):
                     params[CUTS_POWER] = "true"
                 if not device.reboot:
@@ -269,6 +274,11 @@ def plan_remove(request: RemoveFenceDevice, context: AdminContext) -> ChangePlan
 
 
 @answer_query.register
+def inspect_reservations(request: InspectReservations, context: AdminContext) -> ReservationSupport:
+    return fencing_offer.inspect_disks(request)
+
+
+@answer_query.register
 def check_devices(request: CheckFenceDevices, context: AdminContext) -> list[FenceCheck]:
     config, _ = context.load_draft()
     node = request.node and name_matching.resolve_name("node", request.node, config.nodes)
@@ -289,6 +299,7 @@ def check_new_device(request: CheckNewFenceDevice, context: AdminContext) -> lis
     options = {name: value.strip() for name, value in params.items() if name not in secrets}
     placeholders = {name + FILE_SUFFIX: UNSAVED_SECRET_PATH for name in secrets}
     device = fence_metadata.require_valid_device(node, {"agent": request.agent, **options, **placeholders})
+    (device,) = complete_devices([device], config.groups)
     # As in `plan_add`, MASK stands for a secret that the node's current device has.
     stored = dict(secret for other in reversed(config.fencing) if other.node == node for secret in other.secrets)
     if any(value == MASK and name not in stored for name, value in secrets.items()):
@@ -356,6 +367,8 @@ async def _check_locally(
     deadline = time.monotonic() + CHECK_TIMEOUT_S
 
     async def check(device: FenceDevice, info: FenceDeviceInfo) -> FenceCheck:
+        if device.lacks_disks:  # it has nothing to ask yet
+            return FenceCheck(device=info, checked_from=local_node)
         async with locks[info.params.get("ip") or info.params.get("ipaddr")]:
             timeout_ns = min(device.timeout_ns, max(int(deadline - time.monotonic()), 1) * SECOND)
             (resolved,) = resolve_secret_paths((replace(device, timeout_ns=timeout_ns),), context.config_dir)

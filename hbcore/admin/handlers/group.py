@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from hbcore.admin import fencing_offer
 from hbcore.admin.change.cib import CibDraft, plan_cib_change
 from hbcore.admin.dispatch import AdminContext, ChangePlan, plan_change, plan_pacemaker_change
 from hbcore.admin.groups import cib_editor, protection
@@ -11,6 +12,7 @@ from hbcore.admin.groups.file_editor import GroupFileEditor
 from hbcore.admin.groups.settings import ignore_unknown, make_rename_note
 from hbcore.api.errors import ControlError
 from hbcore.api.requests.group import AddGroup, EditGroup, RemoveGroup
+from hbcore.messages.coded_text import coded
 from hbcore.pacemaker.cib import groups
 
 
@@ -19,11 +21,19 @@ def plan_add(request: AddGroup, context: AdminContext) -> ChangePlan:
     editor = GroupFileEditor(context)
     old = editor.config
     editor.add_group(request)
+    known = {group.name for group in old.groups}
+    group = next((group for group in editor.config.groups if group.name not in known), None)
+    offer, later_nodes = None, []
+    if group is not None and request.storage_fencing != "no":
+        offer = fencing_offer.make_offer(old, editor.config, group, context)
+        later_nodes = fencing_offer.add_devices(editor, offer, context) if request.storage_fencing else []
     editor.notes += protection.list_hbcored_notes(old, editor.config)
     plan = editor.plan(try_checks=not request.force)
     if plan.running_on and not request.settings.prefer:  # a running service has its data on that node
         return plan_add(replace(request, settings=replace(request.settings, prefer=plan.running_on[0])), context)
-    return plan
+    if offer is not None and group is not None and not request.storage_fencing:
+        return fencing_offer.add_question(plan, offer, group)
+    return fencing_offer.add_later_devices(plan, later_nodes, context)
 
 
 @plan_change.register
@@ -57,6 +67,9 @@ def plan_remove(request: RemoveGroup, context: AdminContext) -> ChangePlan:
 
 @plan_pacemaker_change.register
 def plan_pacemaker_add(request: AddGroup, context: AdminContext) -> ChangePlan:
+    if request.storage_fencing == "yes":
+        raise ControlError("fencing-offer-refused", reason=coded("fencing-offer-pacemaker"))
+
     def add(draft: CibDraft) -> str:
         group = cib_editor.add_group(draft, request)
         draft.notes.extend(protection.list_pacemaker_notes(draft.cib, group))

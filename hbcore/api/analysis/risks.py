@@ -64,6 +64,7 @@ _RISK_BY_GAP = {  # by the code in `Protection.gaps`
     "H8": _RiskKind("stale-data"),
     "H8-allowed": _RiskKind("stale-data"),
     "unfenced": _define_downtime_risk(UNFENCED_NODE),
+    "lockout": _define_downtime_risk("uncovered-storage"),
     "no-status": _RiskKind("no-status", duplicates_addresses=False),
     "no-process": _define_downtime_risk("no-status"),
     "no-watchdog": _define_downtime_risk("no-watchdog"),

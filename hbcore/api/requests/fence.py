@@ -125,6 +125,30 @@ class ChooseWatchdog(QueryRequest[WatchdogOffer], frozen=True, kw_only=True):
     timeout_s: int
 
 
+class ReservationSupport(ApiStruct, frozen=True, kw_only=True):
+    """What a host knows about storage fencing on some disks.
+
+    Attributes:
+        identities: By path, the IDs of the disks that it leads to.
+        errors: By path, why it cannot be used.
+        mounted: The paths that are mounted.
+        missing_programs: The programs that fence_scsi needs, and that are not installed.
+    """
+
+    identities: dict[str, list[str]] = {}
+    errors: dict[str, Message] = {}
+    mounted: list[str] = []
+    missing_programs: list[str] = []
+
+
+class InspectReservations(QueryRequest[ReservationSupport], frozen=True, kw_only=True):
+    """Ask disks of the responding host whether they support persistent SCSI reservations. Nothing is changed."""
+
+    COMMAND = "fence add"
+
+    disks: Annotated[list[Annotated[str, Meta(pattern=r"\A/dev/[^\x00]+\Z")]], Meta(max_length=1024)]
+
+
 class FenceAgentInfo(ApiStruct, frozen=True, kw_only=True):
     """An installed fence agent.
 

@@ -72,6 +72,7 @@ class AddGroup(ChangeRequest, frozen=True, kw_only=True):
         settings: Its settings.
         servers: The real servers of a new virtual service on the group's address (hbcored only).
         force: Do not try new health checks on the running service first.
+        storage_fencing: Also set up storage fencing (hbcored only). With "", the preview offers it if it would work.
     """
 
     COMMAND = "group add"
@@ -81,6 +82,7 @@ class AddGroup(ChangeRequest, frozen=True, kw_only=True):
     settings: GroupSettings = GroupSettings()
     servers: WordList = []
     force: bool = False
+    storage_fencing: Literal["", "yes", "no"] = ""
 
     def with_exclusive(self, value: str) -> ChangeRequest:
         return replace(self, settings=self.settings.with_exclusive(value))

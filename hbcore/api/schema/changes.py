@@ -87,6 +87,24 @@ class Hazard(ApiStruct, frozen=True, kw_only=True):
     name: str
 
 
+class FencingQuestion(ApiStruct, frozen=True, kw_only=True):
+    """The offer to set up storage fencing with a new group.
+
+    The preview that has it assumes "no". To answer, repeat the request with "storage_fencing": "yes" or "no".
+
+    Attributes:
+        question: The question, which names the group.
+        advice: What storage fencing does.
+        if_yes: The consequence of "yes".
+        if_no: The consequence of "no".
+    """
+
+    question: Message
+    advice: Message
+    if_yes: Message
+    if_no: Message
+
+
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
     """A preview of what a configuration change would do.
 
@@ -108,6 +126,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
             have the operator confirm it before "apply".
         hazard: Why "apply" needs the operator's consent, by a typed name or a script's explicit option; otherwise null.
         overlap: What a client should ask its user first, even if the preview has a refusal or errors; otherwise null.
+        storage_fencing: What a client should offer its user first; otherwise null.
         details: Values specific to the request, which `hbctl --json` prints at the top level.
     """
 
@@ -127,6 +146,7 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     assumption: Message | None = None
     hazard: Hazard | None = None
     overlap: OverlapQuestion | None = None
+    storage_fencing: FencingQuestion | None = None
     details: dict[str, Any] = {}
 
     @property

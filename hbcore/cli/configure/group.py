@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Literal
 
 import click
 
@@ -64,12 +64,22 @@ def _build_settings(**settings: Any) -> GroupSettings:
 @argument("resources", metavar="RESOURCE...", nargs=-1, required=True, help="help-group-resource")
 @_settings_options
 @option("--servers", metavar="SERVER,...", multiple=True, callback=_split_names, help="help-group-servers")
+@option("--storage-fencing", type=click.Choice(("yes", "no")), help="help-group-storage-fencing")
 @edit_options
 def add(
-    invocation: Invocation, resources: Sequence[str], servers: list[str] | None, force: bool, **settings: Any
+    invocation: Invocation,
+    resources: Sequence[str],
+    servers: list[str] | None,
+    force: bool,
+    storage_fencing: Literal["yes", "no"] | None,
+    **settings: Any,
 ) -> int:
     request = AddGroup(
-        resources=fill_passwords(resources), settings=_build_settings(**settings), servers=servers or [], force=force
+        resources=fill_passwords(resources),
+        settings=_build_settings(**settings),
+        servers=servers or [],
+        force=force,
+        storage_fencing=storage_fencing or "",
     )
     return run_change(invocation, request)
 

@@ -27,6 +27,7 @@ from hbcore.cli.output import EXIT_OK, print_json, print_lines, print_notice
 from hbcore.messages import format_message
 from hbcore.messages.short_names import shorten_node_names
 from hbcore.messages.time_format import format_datetime, format_duration, format_time
+from hbcore.model.config import STORAGE_FENCE_AGENTS
 from hbcore.redact import redact_secrets
 from hbcore.trusted_paths import open_private
 
@@ -103,6 +104,11 @@ def build_report(history: ClusterHistory, status: ClusterStatus, since: float, u
     outages = [outage for outage in find_outages(history.events, status) if outage.overlaps(since, until)]
     outages.sort(key=lambda outage: outage.since)
     split_brains = [event for event in history.events if event.code in SPLIT_BRAIN_CODES and since <= event.at <= until]
+    if any(device.agent in STORAGE_FENCE_AGENTS for device in status.fence_devices):
+        # A node that was locked out also yields an exclusive group when it resumes, but raises no alarm.
+        harmless = {group.name for group in status.groups if group.exclusive}
+        harmless -= {event.subject for event in split_brains if event.code == "alarm-split-brain"}
+        split_brains = [event for event in split_brains if event.code != "yielded" or event.subject not in harmless]
     return Report(since, until, outages, split_brains, history.errors, history.clock_offsets_s)
 
 

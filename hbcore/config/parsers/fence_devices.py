@@ -7,7 +7,7 @@
         - together:                            # redundant power supplies: both must be off
           - {agent: fence_apc, ip: 10.0.0.20, plug: 4, username: apc, password_file: /etc/ha.d/apc.secret}
           - {agent: fence_apc, ip: 10.0.0.21, plug: 4, username: apc, password_file: /etc/ha.d/apc.secret}
-      node3: {agent: fence_scsi, devices: /dev/disk/by-id/wwn-0x5000c500a1b2c3d4}   # revokes disk access only
+      node3: {agent: fence_scsi}               # only revokes its access to the disks of the groups
 
 Secrets must be in separate files, because hbcore.yaml is displayed, versioned and world-readable. Agent-specific
 options are not interpreted, except those for shared disks and fabric fencing.
@@ -128,6 +128,7 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         action != "off",
         batch,
         SourceLocation(report.file, line),
+        follows_groups=agent in STORAGE_FENCE_AGENTS and "devices" not in options,
     )
 
 
@@ -146,7 +147,7 @@ def _complete_disk_options(node: str, agent: str, options: dict[str, str], line:
 
     A reservation key only has to be unique among the nodes, so its default is derived from the node name.
     """
-    if not options.get("devices"):
+    if agent not in STORAGE_FENCE_AGENTS and not options.get("devices"):
         report.error(line, "fencing-disks", agent=agent)
         options["devices"] = ""
     if agent == "fence_sbd":

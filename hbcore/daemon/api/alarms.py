@@ -200,6 +200,9 @@ def _add_environment_alarms(state: EngineState, inputs: StatusInputs, alarm: Rai
             directory=mount.directory,
             node=state.node_name,
         )
+    for unlisted in {disk.group.name: disk for disk in reversed(inputs.unlisted_disks)}.values():
+        args = {"disk": unlisted.disk, "agent": unlisted.device.agent, "node": unlisted.device.node}
+        alarm("alarm-disk-unlisted", unlisted.group.name, group=unlisted.group.display_name, **args)
     for disk in inputs.missing_disks:
         args = {"group": disk.group.display_name, "device": disk.name, "node": state.node_name}
         alarm("alarm-disk-missing", disk.group.name, **args)
@@ -394,9 +397,10 @@ def _add_placement_alarms(state: EngineState, group: Group, now_ns: int, alarm: 
     """Raise the alarms for a group or address that is in two places, and for nodes that the group avoids."""
     name = group.name
     display_name = group.definition.display_name
-    if group.ownership.contested:
+    locked_out = [peer.name for peer in state.peers.values() if off.has_outlived_lockout(state, peer, group)]
+    if group.ownership.contested and not locked_out:
         alarm("both-hold", name, group=display_name, peer=", ".join(state.peers))
-    elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
+    elif len(nodes := [node for node in _running_nodes(state, group, now_ns) if node not in locked_out]) > 1:
         alarm("alarm-duplicate", name, group=display_name, nodes=", ".join(nodes))
     if group.failback.manual:
         alarm("why-failback-damped", name, group=display_name, preferred_node=state.failback_node(group))

@@ -465,7 +465,7 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     unprotected = bool(group.replicas) and replication.is_unprotected(state, group)
     return (
         group.definition.has_manual_failover
-        or (group.exclusive and config.fence_method(owner, group.definition) == "manual")
+        or (group.exclusive and state.get_fencing_config(group).fence_method(owner, group.definition) == "manual")
         or bool(replication.forecast_takeover_blocker(config, group.definition, owner, unprotected=unprotected))
     )
 

@@ -19,6 +19,7 @@ from hbcore.daemon.drivers.fencing import FenceResult
 from hbcore.daemon.monitors.disk_space import DataDisk
 from hbcore.daemon.monitors.shared_disks import RequiredDisk
 from hbcore.daemon.monitors.units import UnitWarning
+from hbcore.daemon.monitors.unlisted_disks import UnlistedDisk
 from hbcore.daemon.uptime import Uptimes
 from hbcore.drbd.details import ReplicaDetails
 from hbcore.engine.membership.peer import PeerView
@@ -68,6 +69,7 @@ class StatusInputs(Struct):
     is_migrating: bool = False  # a migration to Pacemaker, or its rollback, is incomplete
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     missing_disks: Sequence[RequiredDisk] = ()
+    unlisted_disks: Sequence[UnlistedDisk] = ()
     busy_disks: Sequence[BusyDisk] = ()  # StandbyClaims.list_busy
     unreleased_disks: Sequence[BusyDisk] = ()  # ReleaseCheck.list_busy
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name

@@ -160,7 +160,12 @@ class Fencer:
 
     def _report_success(self, request: FenceNode, devices: list[FenceDevice]) -> None:
         is_current = devices in batch_devices([device for device in self.results if device.node == request.node])
-        self._step(FenceFinished(request.node, request.incarnation, "" if is_current else CANCELED))
+        is_lockout = all(device.is_storage_fence for device in devices)
+        self._step(FenceFinished(request.node, request.incarnation, "" if is_current else CANCELED, is_lockout))
+
+    def _list_batches(self, request: FenceNode) -> list[list[FenceDevice]]:
+        batches = batch_devices([device for device in self.results if device.node == request.node])
+        return [batch for batch in batches if not (request.needs_power and all(d.is_storage_fence for d in batch))]
 
     def _list_peer_devices(self) -> list[FenceDevice]:
         return [device for device in self.results if device.node != self._local_node]
@@ -236,7 +241,7 @@ class Fencer:
         """
         request = attempt.request
         errors = []
-        for devices in batch_devices([d for d in self.results if d.node == request.node]):
+        for devices in self._list_batches(request):
             if request.keep_off and not _can_keep_off(devices):
                 errors.append(f"{devices[0].agent}: cannot keep the node powered off")
                 continue
@@ -259,7 +264,7 @@ class Fencer:
     async def _confirm_off(self, request: FenceNode) -> None:
         """Query the node's power state without changing it, and report success if the node is already off."""
         errors = []
-        for devices in batch_devices([d for d in self.results if d.node == request.node]):
+        for devices in self._list_batches(request):
             off_errors = [
                 _check_sbd(request, [device])
                 or await self._recall_fabric_error(device)
@@ -360,8 +365,13 @@ def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> 
 
 
 def prepare_devices(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
-    """Return the devices for a `Fencer`, without line numbers, so that moving one in its file changes nothing."""
-    return tuple(replace(device, location=SourceLocation("")) for device in resolve_secret_paths(devices, config_dir))
+    """Return the devices for a `Fencer`, without line numbers and groups, which must not make one another device.
+
+    Storage fencing is left out until a group has a disk. Its agent would look for the volumes of clustered LVM instead.
+    """
+    usable = tuple(device for device in devices if not device.lacks_disks)
+    resolved = resolve_secret_paths(usable, config_dir)
+    return tuple(replace(device, location=SourceLocation(""), covered_groups=()) for device in resolved)
 
 
 def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:

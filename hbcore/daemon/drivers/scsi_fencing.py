@@ -10,8 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from hbcore.daemon.drivers.fencing import KEY_POLL_INTERVAL_S, run_fence_agent
 from hbcore.host.reboot import reboot
@@ -20,11 +22,17 @@ from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice
 
+STATE_FILE = "disk-keys"  # in the runtime directory
 FIRST_POLL_TIMEOUT_S = 3.0  # how long the daemon's startup waits for the disks
 
 
 class ScsiKeyMonitor:
-    """The monitor of this node's reservation key. It does nothing if the node has no storage fence device."""
+    """The monitor of this node's reservation key. It does nothing if the node has no storage fence device.
+
+    Attributes:
+        awaited_disks: The disks that a change has added to the groups, until every node in contact has registered its
+            key there. No group starts on them meanwhile, because it could not fail over.
+    """
 
     def __init__(
         self,
@@ -34,6 +42,7 @@ class ScsiKeyMonitor:
         on_change: Callable[[], None],
         on_fenced: Callable[[str], None],
         is_in_use: Callable[[], bool],
+        list_live_peers: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """Load each disk's generation (its counter of SCSI key changes) as recorded by a previous daemon.
 
@@ -41,15 +50,19 @@ class ScsiKeyMonitor:
             devices: The fence devices of all nodes.
             node: This node's name.
             state_file: Where the generations are recorded. It must not survive a reboot.
-            on_change: Called after the first poll, and whenever `error` changes.
+            on_change: Called after the first poll, and whenever `error` or `awaited_disks` changes.
             on_fenced: Called with the disk from which the key was removed, just before the reboot.
             is_in_use: Returns True if an exclusive group may be running on this node.
+            list_live_peers: Returns the other nodes that are in contact.
         """
         self._node = node
         self._state_file = state_file
         self._on_change = on_change
         self._on_fenced = on_fenced
         self._is_in_use = is_in_use
+        self._list_live_peers = list_live_peers
+        self._devices = devices
+        self.awaited_disks: frozenset[str] = frozenset()
         self._first_poll: asyncio.Task[None] | None = None
         self._device_changed = asyncio.Event()
         self._configured = self._find_device(devices)
@@ -64,7 +77,10 @@ class ScsiKeyMonitor:
 
     def set_devices(self, devices: Sequence[FenceDevice]) -> None:
         """Replace the devices. The old key is polled once more, so that a change cannot hide its removal."""
-        self._configured = self._find_device(devices)
+        known = {disk for device in self._devices for disk in device.reserved_disks} - self.awaited_disks
+        self._devices = devices
+        self._configured = device = self._find_device(devices)
+        self.awaited_disks = frozenset(device.reserved_disks if device and device.follows_groups else ()) - known
         if self._configured != self._device:
             self._device_changed.set()
 
@@ -74,8 +90,7 @@ class ScsiKeyMonitor:
     def _use_configured_device(self) -> None:
         self._device_changed.clear()
         self._device = self._configured
-        options = dict(self._device.options) if self._device is not None else {}
-        self._key = int(options.get("key", "0"), 16)
+        self._key = self._device.reservation_key if self._device is not None else 0
         self._disks = self._device.reserved_disks if self._device is not None else ()
         self._error: str = coded("disk-key-unregistered")
         self._generations: dict[str, int] = {}  # by disk: its generation when the key was last seen there
@@ -98,7 +113,7 @@ class ScsiKeyMonitor:
             await self._first_poll
             self._on_change()
         while True:
-            previous_error = self.error
+            previous = self.error, self.awaited_disks
             await self._poll()
             has_changed = self._device_changed.is_set()
             if has_changed:
@@ -107,7 +122,7 @@ class ScsiKeyMonitor:
                     self.clear_state()
                 self._use_configured_device()
                 await self._poll()
-            if has_changed or self.error != previous_error:
+            if has_changed or (self.error, self.awaited_disks) != previous:
                 self._on_change()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(KEY_POLL_INTERVAL_S if self._device else None):
@@ -131,7 +146,7 @@ class ScsiKeyMonitor:
                     reboot()
             error = ""
             if self._needs_unfencing or not self._is_registered(registrations):
-                code, output = await run_fence_agent(self._device, "on")
+                code, output = await _register_key(self._device)
                 registrations = await self._read_registrations()
                 self._needs_unfencing = code != 0
                 if code:
@@ -140,6 +155,7 @@ class ScsiKeyMonitor:
                     error = coded("disk-key-unregistered")
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
             self._error = error
+            self.awaited_disks -= {disk for disk, r in registrations.items() if self._has_all_keys(disk, r)}
         except OSError as error:
             self._error = f"{error.filename}: {error.strerror}"
 
@@ -152,6 +168,11 @@ class ScsiKeyMonitor:
         if disk not in self._generations or self._key in current.keys:
             return False
         return current.generation > self._generations[disk] or self._is_in_use()
+
+    def _has_all_keys(self, disk: str, registered: RegisteredKeys) -> bool:
+        peers = self._list_live_peers()
+        devices = (device for device in self._devices if device.node in peers and disk in device.reserved_disks)
+        return all(device.reservation_key in registered.keys for device in devices)
 
     def _is_registered(self, registrations: dict[str, RegisteredKeys]) -> bool:
         return all(self._key in registered.keys for registered in registrations.values())
@@ -168,3 +189,28 @@ class ScsiKeyMonitor:
         if generations != self._generations:
             atomic_file.write_bytes(self._state_file, json.dumps({f"{self._key:x}": generations}).encode())
             self._generations = generations
+
+
+def list_registered_disks(state_file: Path) -> set[str]:
+    """Return the disks on which this node has seen its key since it booted."""
+    try:
+        return {disk for generations in json.loads(state_file.read_text()).values() for disk in generations}
+    except (OSError, ValueError):
+        return set()
+
+
+async def _register_key(device: FenceDevice) -> tuple[int, str]:
+    """Run the agent's `on`, with `aptpl` for the disks that can keep their keys through a power failure.
+
+    A disk that cannot rejects the whole registration (SPC-4). The device's own `aptpl` takes precedence.
+    """
+    if device.agent != "fence_scsi" or "aptpl" in dict(device.options):
+        return await run_fence_agent(device, "on")
+    disks = {disk: await asyncio.to_thread(scsi_reservations.can_persist, disk) for disk in device.reserved_disks}
+    for persists in sorted(set(disks.values())):
+        options = dict(device.options, devices=",".join(disk for disk in disks if disks[disk] == persists))
+        options |= {"aptpl": "1"} if persists else {}
+        code, output = await run_fence_agent(replace(device, options=tuple(options.items())), "on")
+        if code:
+            return code, output
+    return 0, ""

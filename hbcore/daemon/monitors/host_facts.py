@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.agents.lookup import MissingAgent, find_agent
 from hbcore.config.mounts import is_opaque_storage, is_writable_local_mount
+from hbcore.config.storage_fencing import list_disks
 from hbcore.daemon.agent_paths import build_agent_paths
 from hbcore.engine.groups.blockers import DISK_LOCKED, EDITED_HERE, SBD_STOPPED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
@@ -55,6 +56,8 @@ def gather(
     lacks_key: bool = False,
     lacks_sbd: bool = False,
     held_groups: Collection[str] = (),
+    unlisted_groups: Collection[str] = (),
+    awaited_disks: Collection[str] = (),
 ) -> HostNetworkFacts:
     """Derive the facts about all groups from a snapshot of the host's interfaces.
 
@@ -68,6 +71,8 @@ def gather(
         lacks_key: Only other nodes have a storage fence device, which blocks the groups that may use a shared disk.
         lacks_sbd: This node is fenced through sbd, which is not running. That blocks exclusive groups.
         held_groups: See `ConfigFollower.held_groups`.
+        unlisted_groups: The groups with a disk that a storage fence device omits.
+        awaited_disks: See `ScsiKeyMonitor.awaited_disks`.
     """
     groups = []
     placements = []
@@ -76,6 +81,9 @@ def gather(
     for group in definitions:
         environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
         is_locked = (disk_locked and group.exclusive) or (lacks_key and _may_use_shared_disk(group))
+        is_locked |= any(disk in awaited_disks for resource in group.resources for disk in list_disks(resource))
+        if group.name in unlisted_groups:
+            environment = replace(environment, has_unlisted_disk=True)
         if group.name in held_groups and not environment.problem:
             environment = replace(environment, problem=EDITED_HERE)
         if is_locked and not environment.problem:

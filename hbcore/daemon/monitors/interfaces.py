@@ -7,7 +7,7 @@ the address bindings before the engine can hold a lease on them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from hbcore.daemon.address_assignment import AddressAssignment
@@ -49,6 +49,8 @@ class InterfaceMonitor:
         log: Callable[[LogEvent], object],
         is_disk_locked: Callable[[], bool],
         get_held_groups: Callable[[], tuple[str, ...]] = tuple,
+        get_unlisted_groups: Callable[[], Collection[str]] = tuple,
+        get_awaited_disks: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """Set up the monitor. Nothing is read until the first `refresh`.
 
@@ -63,6 +65,8 @@ class InterfaceMonitor:
             log: Writes to the event log.
             is_disk_locked: Returns True if this node may not write to the shared disks.
             get_held_groups: Returns the groups that wait for the commit of a manual edit.
+            get_unlisted_groups: Returns the groups with a disk that a storage fence device omits.
+            get_awaited_disks: Returns the new disks on which another node has not registered its key yet.
         """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
@@ -76,6 +80,8 @@ class InterfaceMonitor:
         self._send = send
         self._log = log
         self._is_disk_locked = is_disk_locked
+        self._get_unlisted_groups = get_unlisted_groups
+        self._get_awaited_disks = get_awaited_disks
         self._get_held_groups = get_held_groups
         self._bindings: tuple[protocol.AddressBinding, ...] = ()
         self._host: InterfaceTable | None = None  # as of the last refresh
@@ -120,6 +126,8 @@ class InterfaceMonitor:
             lacks_key=lacks_key,
             lacks_sbd=uses_sbd and not self._sbd.is_running(),
             held_groups=self._get_held_groups(),
+            unlisted_groups=self._get_unlisted_groups(),
+            awaited_disks=self._get_awaited_disks(),
         )
         event = facts.event
         self.local_ips = facts.local_ips

@@ -69,9 +69,9 @@ def iter_required_disks(groups: Sequence[GroupDef], node: str) -> Iterator[Requi
             continue
         providers = [item for item in _list_prerequisites(group, groups) if _may_create_disk(item)]
         for resource in group.resources:
-            volume_group = _get_volume_group(resource)
+            volume_group = get_volume_group(resource)
             device, _, _ = resource.filesystem or ("", "", "")
-            if volume_group and all(map(_get_volume_group, providers)):
+            if volume_group and all(map(get_volume_group, providers)):
                 yield RequiredDisk(group, volume_group, is_volume_group=True)
             elif to_device_path(device).startswith(DEVICE_DIRS) and not providers:
                 yield RequiredDisk(group, device)
@@ -92,7 +92,8 @@ def _may_create_disk(resource: Resource) -> bool:
     return resource.is_service and resource.filesystem is None and resource.base_kind not in NON_EXCLUSIVE_SCRIPTS
 
 
-def _get_volume_group(resource: Resource) -> str:
+def get_volume_group(resource: Resource) -> str:
+    """Return the LVM volume group that the resource activates, or ""."""
     parameter = VOLUME_GROUP_PARAMETERS.get(resource.base_kind, "")
     return resource.parameters.get(parameter, "").removeprefix("/dev/")
 

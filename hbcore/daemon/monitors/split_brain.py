@@ -2,14 +2,19 @@
 
 The node that notices it logs an event. Each node that receives the event or its acknowledgment stores it in the state
 directory, so the alarm outlives the event log, a reboot and the loss of that node. No decision depends on it.
+
+A machine that was paused, and locked out of the disks meanwhile, still runs the group when it resumes. That is no split
+brain, because it cannot write. Only the disks can tell it so, and they are asked before the event is logged.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -18,12 +23,14 @@ from hbcore.api.schema.events import ClusterEvent
 from hbcore.engine.state import ACTIVE_STATES, EngineState
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.process.async_writer import AsyncWriter
-from hbcore.host.storage import atomic_file
+from hbcore.host.storage import atomic_file, scsi_reservations
 from hbcore.messages.coded_text import get_argument
+from hbcore.model.config import FenceDevice
 from hbcore.model.effects import LogEvent
 
 SPLIT_BRAIN_CODE = "alarm-split-brain"  # of the alarm and its event
 SPLIT_BRAIN_FILE = "split-brain.json"
+DISK_ATTEMPTS, DISK_RETRY_S = 30, 1.0  # a machine that resumes has to reconnect to its disks first
 
 
 class _Records(msgspec.Struct):
@@ -40,7 +47,10 @@ class SplitBrainMonitor:
         unacknowledged: The event of each group's latest split brain, until it is acknowledged.
     """
 
-    def __init__(self, state_dir: Path, log: Callable[[LogEvent], None]) -> None:
+    def __init__(
+        self, state_dir: Path, log: Callable[[LogEvent], None], spawn: Callable[[Coroutine[Any, Any, None]], None]
+    ) -> None:
+        self._spawn = spawn
         self._path = state_dir / SPLIT_BRAIN_FILE
         self._log = log
         self._writer = AsyncWriter(self._write, lambda count: self._encode())
@@ -64,7 +74,25 @@ class SplitBrainMonitor:
             peer = get_argument(event.coded, "peer") or ""
             if _has_run_twice(state, event.subject, peer, has_yielded=event.code == "yielded"):
                 args = (("group", event.subject), ("nodes", ", ".join(sorted((event.node, peer)))))
-                self._log(LogEvent(SPLIT_BRAIN_CODE, args, "error", "failure", event.subject))
+                alarm = LogEvent(SPLIT_BRAIN_CODE, args, "error", "failure", event.subject)
+                nodes = [
+                    node for node in (event.node, peer) if state.is_lockout_proof(node, state.groups[event.subject])
+                ]
+                match [device for device in state.config.fencing if device.node in nodes and device.is_storage_fence]:
+                    case [first, second]:
+                        self._spawn(self._log_unless_locked_out(alarm, first, second))
+                    case _:
+                        self._log(alarm)
+
+    async def _log_unless_locked_out(self, alarm: LogEvent, first: FenceDevice, second: FenceDevice) -> None:
+        for _ in range(DISK_ATTEMPTS):
+            try:
+                if await _is_one_locked_out(first, second):
+                    return
+                break
+            except OSError:
+                await asyncio.sleep(DISK_RETRY_S)
+        self._log(alarm)
 
     def _record(self, event: ClusterEvent, *, is_local: bool) -> None:
         known = self.unacknowledged.get(event.subject)
@@ -97,3 +125,14 @@ def _has_run_twice(state: EngineState, name: str, peer: str, *, has_yielded: boo
         return False
     report = state.peer_reports(group).get(peer)
     return has_yielded or (report is not None and report.state in ACTIVE_STATES and not report.stray)
+
+
+async def _is_one_locked_out(first: FenceDevice, second: FenceDevice) -> bool:
+    """True if the disks have the key of one of the two devices' nodes, and none has that of the other.
+
+    Raises OSError if a disk cannot be read.
+    """
+    keys = {first.reservation_key, second.reservation_key}
+    disks = dict.fromkeys((*first.reserved_disks, *second.reserved_disks))
+    found = {frozenset(keys & (await asyncio.to_thread(scsi_reservations.read_keys, disk)).keys) for disk in disks}
+    return found in ({frozenset([key])} for key in keys)

@@ -9,6 +9,9 @@ Silence proves nothing. There are five kinds of proof, and `PERMITS` says what e
   peer (its incarnation) and the earlier ones.
 - The peer's *watchdog* must have reset it. That applies only to a group for which the peer had armed it.
 
+A confirmation by storage fencing is a *lockout*. The node may still be running, so that counts only for the groups that
+it leaves nowhere to write (`EngineState.is_lockout_proof`).
+
 `hbcore.engine.policy.fencing` obtains and revokes the confirmations.
 """
 
@@ -38,6 +41,7 @@ class Confirmation(Struct, frozen=True):
         by_device: A fence device made it.
         by_operator: An operator made it, or repeated that of a device.
         at_s: The Unix time of a replicated one, which may arrive much later. None for a local one.
+        is_lockout: It says only that the node cannot write to the shared disks.
     """
 
     serial: int
@@ -45,6 +49,7 @@ class Confirmation(Struct, frozen=True):
     by_device: bool
     by_operator: bool
     at_s: int | None = None
+    is_lockout: bool = False
 
     def predates(self, unix_s: int) -> bool:
         """True if this is a replicated confirmation that was made before `unix_s`."""
@@ -99,6 +104,7 @@ PERMITS = {
     Purpose.STOP_WAITING:       AcceptedProofs(_LEFT,  _ALWAYS,         _NEVER,          _NEVER),
     Purpose.END_ITS_FENCING:    AcceptedProofs(_LEFT,  _ALWAYS,         _LOST,           _NEVER),
 }  # fmt: skip
+_STARTS_NOTHING = (Purpose.STOP_WAITING, Purpose.END_ITS_FENCING)  # so any lockout suffices
 
 
 def permits(
@@ -111,19 +117,30 @@ def permits(
         peer: The node in question.
         purpose: The row of `PERMITS`.
         now_ns: The current time.
-        group: The exclusive group concerned. Without one, the watchdog proves nothing.
+        group: The group concerned. Without one, the watchdog proves nothing, and a lockout must cover all groups.
         incarnation: An incarnation of the peer, known from a vote, that a replicated proof must cover too.
     """
     accepted = PERMITS[purpose]
     contact = peer.state(now_ns)
     if contact in accepted.departure:
         return max(0, now_ns - peer.left_ns) >= accepted.departure_deadtimes * state.lease.deadtime_ns
-    return (
-        (contact in accepted.local and peer.confirmation is not None)
-        or (contact in accepted.replicated and is_replicated(state, peer, incarnation))
-        or (contact in accepted.relayed and is_departure_relayed(state, peer, incarnation))
-        or (contact in accepted.watchdog and group is not None and _has_watchdog_fired(state, peer, group, now_ns))
+    local = peer.confirmation if contact in accepted.local else None
+    is_current = contact in accepted.replicated and is_replicated(state, peer, incarnation)
+    if local is not None or is_current:
+        confirmations = (local, find_replicated(state, peer) if is_current else None)
+        if purpose in _STARTS_NOTHING or any(covers(state, peer, item, group) for item in confirmations):
+            return True
+    return (contact in accepted.relayed and is_departure_relayed(state, peer, incarnation)) or (
+        contact in accepted.watchdog and group is not None and _has_watchdog_fired(state, peer, group, now_ns)
     )
+
+
+def covers(state: EngineState, peer: PeerView, confirmation: Confirmation | None, group: Group | None = None) -> bool:
+    """True if there is a confirmation about the peer, and it applies to the group or, without one, to all groups."""
+    if confirmation is None or not confirmation.is_lockout:
+        return confirmation is not None
+    groups = state.groups.values() if group is None else (group,)
+    return all(state.is_lockout_proof(peer.name, other) for other in groups)
 
 
 def runs_nothing(state: EngineState, peer: PeerView, now_ns: int) -> bool:
@@ -184,7 +201,8 @@ def find_replicated(state: EngineState, peer: PeerView) -> Confirmation | None:
     if override is None or override.proof is OffProof.DEPARTURE:
         return None
     by_device = override.proof is OffProof.DEVICE
-    return Confirmation(override.version, override.incarnation, by_device, not by_device, override.at_s)
+    is_lockout = by_device and peer.name in state.config.storage_fenced_nodes
+    return Confirmation(override.version, override.incarnation, by_device, not by_device, override.at_s, is_lockout)
 
 
 def is_replicated(state: EngineState, peer: PeerView, incarnation: int = 0) -> bool:
@@ -200,10 +218,20 @@ def find_confirmation(state: EngineState, peer: PeerView) -> Confirmation | None
     return find_replicated(state, peer) if is_replicated(state, peer) else None
 
 
-def is_fenced_by_device(state: EngineState, peer: PeerView) -> bool:
-    """True if a fence device has acted on the peer. Its machine may then answer again, because it has rebooted."""
+def is_fenced_by_device(state: EngineState, peer: PeerView, group: Group) -> bool:
+    """True if a device has fenced the peer for the group. Its machine may answer again, because it has rebooted."""
     confirmation = find_confirmation(state, peer)
-    return confirmation is not None and confirmation.by_device
+    return confirmation is not None and confirmation.by_device and covers(state, peer, confirmation, group)
+
+
+def has_outlived_lockout(state: EngineState, peer: PeerView, group: Group) -> bool:
+    """True if this node has locked the peer's current run of hbcored out of the group's disks.
+
+    A machine that was paused claims the group until it has noticed that and rebooted. It cannot write meanwhile.
+    """
+    attempt = peer.fence_attempt
+    is_locked_out = attempt.is_lockout and attempt.incarnation == peer.incarnation
+    return is_locked_out and group.exclusive and state.is_lockout_proof(peer.name, group)
 
 
 def find_power_loss(state: EngineState, peer: PeerView, now_ns: int) -> int:
@@ -213,7 +241,7 @@ def find_power_loss(state: EngineState, peer: PeerView, now_ns: int) -> int:
     shared disks keeps running, and so does one that stopped the group before its watchdog fired.
     """
     confirmation = find_confirmation(state, peer)
-    if confirmation is None or not permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
+    if confirmation is None or confirmation.is_lockout or not permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
         return 0
     return confirmation.serial if confirmation.by_operator or state.config.has_power_fencing(peer.name) else 0
 

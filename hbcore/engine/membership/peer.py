@@ -126,6 +126,7 @@ class FenceAttempt(Struct):
     status_only: bool = False  # the attempt only queries the power state
     confirmed_off_ns: int = 0  # when the fence device confirmed the power-off; 0 once that has been processed
     incarnation: int = 0  # the incarnation of the peer to which the confirmation applies
+    is_lockout: bool = False  # the confirmation comes from storage fencing
     retry_ns: int = 0  # earliest time for an automatic retry after a failure
     error: str = ""  # why the last attempt failed; empty if it succeeded
 
@@ -413,10 +414,13 @@ class PeerView(Struct):
             return 0
         return now_ns - self.two_way_since_ns
 
-    def confirm_off(self, at_ns: int, *, by_device: bool) -> None:
-        """Record that the peer is confirmed to be powered off. Any later heartbeat from it revokes the confirmation."""
+    def confirm_off(self, at_ns: int, *, by_device: bool, is_lockout: bool = False) -> None:
+        """Record that the peer is confirmed to be off or locked out. Any later heartbeat from it revokes that."""
+        is_lockout = is_lockout and (self.confirmation is None or self.confirmation.is_lockout)
         was_fenced = self.confirmation is not None and self.confirmation.by_device
-        self.confirmation = Confirmation(at_ns, self.incarnation, by_device or was_fenced, by_operator=not by_device)
+        self.confirmation = Confirmation(
+            at_ns, self.incarnation, by_device or was_fenced, by_operator=not by_device, is_lockout=is_lockout
+        )
 
     def group_history(self, wire_id: int) -> PeerGroupHistory:
         """Return the peer's history for a group, creating it on first use."""

@@ -65,7 +65,7 @@ def find_unproven_home(state: EngineState, group: Group, now_ns: int) -> str:
     home has stopped writing.
     """
     node = find_absent_home(state, group, now_ns)
-    if not node or off.runs_nothing(state, state.peers[node], now_ns):
+    if not node or off.permits(state, state.peers[node], Purpose.ASSUME_IDLE, now_ns, group):
         return ""
     return (
         "" if state.uses_majority and off.permits(state, state.peers[node], Purpose.TAKE_OVER, now_ns, group) else node
@@ -97,7 +97,7 @@ def find_proof_refusal(state: EngineState, group: Group, now_ns: int) -> Refusal
     is_lost = peer.state(now_ns) is PeerState.LOST or peer.is_persistently_one_way(now_ns)
     if not is_lost or not peer.unreachable_since_ns:
         return Refusal("failover-home-not-lost", {"group": group.name, "node": node})
-    if node not in state.config.fenceable_nodes:
+    if not state.can_fence(node, group):
         return Refusal(NEEDS_CONFIRMATION, {"group": group.name, "node": node})
     if state.is_witness:
         return Refusal("witness-cannot-fence", {"node": state.node_name})

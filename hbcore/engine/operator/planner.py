@@ -332,7 +332,7 @@ def _build_failback_step(
     """
     location = locate_group(state, group, now_ns)
     is_lost = location in state.peers and state.peers[location].state(now_ns) is PeerState.LOST
-    if is_lost and state.needs_off_proof(group) and location in state.config.fenceable_nodes:
+    if is_lost and state.needs_off_proof(group) and state.can_fence(location, group):
         return None
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
@@ -978,10 +978,10 @@ def _plan_failover(state: EngineState, command: Command, groups: list[Group], no
 
 def _forecast_fencing(state: EngineState, group: Group, owner: str, now_ns: int) -> Iterator[PlanStep]:
     """Yield the fencing of the group's owner if that is lost. It is not fenced until a node may take the group over."""
-    if owner == state.node_name or owner not in state.config.fenceable_nodes or not state.needs_off_proof(group):
+    if owner == state.node_name or not state.can_fence(owner, group) or not state.needs_off_proof(group):
         return
     peer = state.peers[owner]
-    if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+    if peer.state(now_ns) is PeerState.LOST and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns, group):
         yield PlanStep("mode", owner, owner, code=FENCE_FIRST, args=(("node", owner),))
 
 
@@ -1407,8 +1407,8 @@ def _plan_drbd_promote(state: EngineState, command: Command, now_ns: int) -> Com
         warnings.append(("promote-awaits-confirmation", args))
     elif (
         is_silent
-        and other in state.config.fenceable_nodes
-        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns)
+        and state.can_fence(other, group)
+        and not off.permits(state, peer, Purpose.SKIP_FENCING, now_ns, group)
     ):
         steps.insert(0, PlanStep("mode", other, other, code=FENCE_FIRST, args=(("node", other),)))
     plan = CommandPlan(command, tuple(steps), tuple(warnings), level=CONSENT_LEVEL, expected=expected)

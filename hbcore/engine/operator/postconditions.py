@@ -453,11 +453,12 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
     has_rebooted = command.device and 0 < attempt.incarnation < peer.incarnation  # possibly within the deadtime
+    is_locked_out = command.device and attempt.is_lockout and off.find_confirmation(state, peer) is not None
     if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
         yield _unmet("fence-pending", node=peer.name)
     elif command.device and attempt.error:
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
-    elif has_rebooted or off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
+    elif has_rebooted or is_locked_out or off.permits(state, peer, Purpose.ASSUME_POWERED_OFF, now_ns):
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)

@@ -125,7 +125,10 @@ def _get_current(state: EngineState, kind: OverrideKind, subject: str) -> Overri
 
 def _is_redundant(state: EngineState, node: str, now_ns: int) -> bool:
     """True if confirming again that the node is off adds nothing. Forcing quorum needs a recent confirmation."""
-    if off.find_confirmation(state, state.peers[node]) is None or replication.awaits_off_proof(state, node, now_ns):
+    peer = state.peers[node]
+    if not off.covers(state, peer, off.find_confirmation(state, peer)) or replication.awaits_off_proof(
+        state, node, now_ns
+    ):
         return False
     if not state.uses_majority:
         return not state.has_started_alone

@@ -210,7 +210,7 @@ def _forecast_group(
         )
         return PlanStep("stop", group.name, source, code="plan-awaits-leader" if has_follower else "no-node-left")
     return _forecast_takeover(
-        state.config,
+        state.get_fencing_config(group),
         state.lease,
         group.definition,
         source,

@@ -166,8 +166,8 @@ def awaits_confirmation(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node of a pair takes the group from its lost peer only after `hbctl fence confirm`."""
     if state.uses_majority or not group.exclusive or group.is_owner or state.peer.state(now_ns) is not PeerState.LOST:
         return False
-    is_manual = state.config.fence_method(state.peer.name, group.definition) == "manual"
-    return is_manual and not off.permits(state, state.peer, off.Purpose.TAKE_OVER_IN_PAIR, now_ns)
+    is_manual = state.get_fencing_config(group).fence_method(state.peer.name, group.definition) == "manual"
+    return is_manual and not off.permits(state, state.peer, off.Purpose.TAKE_OVER_IN_PAIR, now_ns, group)
 
 
 def _node_blockers(state: EngineState, node: str, group: Group, now_ns: int) -> Iterator[str]:

@@ -190,7 +190,7 @@ def can_replace(state: EngineState, node: str, successors: list[str], now_ns: in
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
-    if off.permits(state, peer, Purpose.SKIP_FENCING, now_ns):
+    if not state.can_fence(peer.name, group) or off.permits(state, peer, Purpose.SKIP_FENCING, now_ns, group):
         return False
     is_vetoed = _is_vetoed_by_untrusted_reply(state, group, now_ns)
     delays_edit = contact is PeerState.LOST and peer.name in state.nodes_delaying_edit(group, now_ns)
@@ -209,7 +209,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         if claimed_ns >= state.lease.deadtime_ns and not group.is_located and peer.name not in state.config.witnesses:
             suspects.add(peer.name)
         return peer.name in suspects and all(
-            state.peers[node].left or (node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns)
+            state.peers[node].left or (state.can_fence(node, group) and state.peers[node].unreachable_since_ns)
             for node in suspects
         )
     if contact is PeerState.LOST:
@@ -248,7 +248,7 @@ def find_proof_obstacle(state: EngineState, group: Group, now_ns: int) -> str:
     owner = state.peers[group.election.vote] if state.uses_majority else state.peer
     if state.is_witness and quorum.count_voters(state, now_ns) < state.majority:
         return Obstacle.NO_MAJORITY  # it accepts a confirmation only if a server has probed the owner
-    if owner.name not in state.config.fenceable_nodes or owner.fence_attempt.error:
+    if not state.can_fence(owner.name, group) or owner.fence_attempt.error:
         return Obstacle.NEEDS_PROOF
     if state.uses_majority and not owner.unreachable_since_ns:  # no majority has lost it, so no grace period runs
         return Obstacle.NEEDS_PROOF

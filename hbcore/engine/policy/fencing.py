@@ -23,7 +23,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import off
 from hbcore.engine.membership.off import Purpose
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import fence_turns, replication
+from hbcore.engine.policy import fence_turns
 from hbcore.engine.policy.fence_causes import FenceCause, find_causes
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
@@ -72,8 +72,10 @@ def on_config_loaded(state: EngineState, previous: ClusterConfig, now_ns: int) -
     for name, peer in state.peers.items():
         if _list_devices(previous, name) != _list_devices(state.config, name):
             peer.fence_attempt.retry_ns = 0
-        if state.config.has_power_fencing(name) and not previous.has_power_fencing(name):
-            replication.spend_device_proof(state, peer, now_ns)  # it may only have lost its shared disks
+        override = state.overrides.get(OffOverride, name)
+        has_lost_storage_fencing = name in previous.storage_fenced_nodes - state.config.storage_fenced_nodes
+        if has_lost_storage_fencing and override is not None and override.proof is OffProof.DEVICE:
+            state.withdraw_override(OffOverride, name, now_ns)  # the lockout would now pass for a loss of power
         if state.config.fences_all_groups != previous.fences_all_groups:
             peer.fence_attempt.held_since_ns = now_ns  # the peer does not know yet which groups this node counts
 
@@ -126,8 +128,20 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
     # A node that is back before it counts as lost would block the group again, and be fenced forever.
     min_off_ns = max(state.lease.deadtime_ns, peer.deadtime_ns) if cause is FenceCause.STOP_FAILED else 0
     lacks_sbd = _lacks_sbd(state, peer)
+    if cause is None:  # an operator's request is for all groups
+        is_lockout_useful = all(state.is_lockout_proof(peer.name, group) for group in state.groups.values())
+    else:
+        waiting = find_causes(state, peer, now_ns)
+        is_lockout_useful = any(state.is_lockout_proof(peer.name, group) for group, _ in waiting)
+    needs_power = not is_lockout_useful and state.config.has_power_device(peer.name)
     return FenceNode(
-        peer.name, incarnation, status_only, keep_off=state.quorum_forced, min_off_ns=min_off_ns, lacks_sbd=lacks_sbd
+        peer.name,
+        incarnation,
+        status_only,
+        keep_off=state.quorum_forced,
+        min_off_ns=min_off_ns,
+        lacks_sbd=lacks_sbd,
+        needs_power=needs_power,
     )
 
 
@@ -190,7 +204,7 @@ def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> No
             state.log.append(LogEvent("fence-failed", args, "error", "failure", event.node))
     else:
         state.log.append(LogEvent("fenced", (("node", event.node),), "warning", "fence", event.node))
-        attempt.confirmed_off_ns, attempt.incarnation = now_ns, event.incarnation
+        attempt.confirmed_off_ns, attempt.incarnation, attempt.is_lockout = now_ns, event.incarnation, event.is_lockout
         _confirm_fenced(state, peer, now_ns)
 
 
@@ -207,7 +221,8 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
         override = state.overrides.get(OffOverride, peer.name) if state.uses_majority else None
         if override is None:
             continue
-        if off.is_replicated(state, peer):
+        confirmation = off.find_confirmation(state, peer)
+        if confirmation is not None and not confirmation.is_lockout:  # a paused machine outlives its lockout
             state.log.append(
                 LogEvent(
                     "confirm-off-revoked", (("node", peer.name), ("by", override.author)), "error", "fence", peer.name
@@ -233,9 +248,9 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
         return
     silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
     if silent and state.uses_majority:
-        state.put_override(OffOverride(peer.name, attempt.incarnation, OffProof.DEVICE), now_ns)
+        _replicate_result(state, peer, now_ns)
     elif silent and peer.incarnation == attempt.incarnation:
-        peer.confirm_off(now_ns, by_device=True)
+        peer.confirm_off(now_ns, by_device=True, is_lockout=attempt.is_lockout)
         for group in state.groups.values():  # earlier replies came from a machine that is off now
             group.address_probe.restart()
 
@@ -264,3 +279,14 @@ def publish_sbd_state(state: EngineState, now_ns: int, *, lacks_sbd: bool) -> No
         state.put_override(Tombstone.of(NoSbdOverride, state.node_name), now_ns)
     elif state.overrides.get(NoSbdOverride, state.node_name) is None:
         state.put_override(NoSbdOverride(state.node_name), now_ns)
+
+
+def _replicate_result(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    """Tell the voters that a device has fenced the peer, in the terms of `OffProof`."""
+    attempt = peer.fence_attempt
+    means_lockout = peer.name in state.config.storage_fenced_nodes
+    earlier = off.find_replicated(state, peer) if off.is_replicated(state, peer, attempt.incarnation) else None
+    if attempt.is_lockout and (not means_lockout or (earlier is not None and not earlier.is_lockout)):
+        return  # it would pass for more than it is, or replace a stronger proof
+    proof = OffProof.OPERATOR if means_lockout and not attempt.is_lockout else OffProof.DEVICE
+    state.put_override(OffOverride(peer.name, attempt.incarnation, proof), now_ns)

@@ -564,7 +564,7 @@ def _may_peer_presume_stop(state: EngineState, group: Group, now_ns: int) -> boo
     if len(state.config.nodes) > 2 or not group.exclusive or state.quorum_forced:
         return False
     check = state.connectivity.get(group.environment.ping_target)
-    if check is None or state.node_name in state.config.fenceable_nodes:
+    if check is None or state.config.can_fence(state.node_name, group.definition):
         return False
     isolated_ns = min(state.peer.not_two_way_ns(now_ns), now_ns - check.silent_since_ns)
     return isolated_ns >= state.lease.lease_ns + state.lease.grace_ns

@@ -31,6 +31,9 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
     unfenced = state.config.nodes_without_fencing if group.exclusive and state.config.fencing else ()
     if unfenced and ("H1", ()) not in gaps:
         gaps.append(("unfenced", (("nodes", ", ".join(unfenced)),)))
+    fenceable = (node for node in group.definition.prefer if node in state.config.fenceable_nodes)
+    if group.exclusive and not all(state.can_fence(node, group) for node in fenceable):
+        gaps.append(("lockout", ()))
     if group.replicas and group.definition.stale_data is StaleData.ALLOW:
         gaps.append(("H8-allowed", ()))
     elif replication.is_unprotected(state, group):
@@ -53,8 +56,9 @@ def _lacks_watchdog(state: EngineState, group: Group) -> bool:
 
 
 def _find_failover_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
-    methods = {state.config.fence_method(node, group.definition) for node in group.definition.prefer}
-    if state.needs_off_proof(group) and methods == {"device"}:
+    config = state.get_fencing_config(group)
+    methods = {config.fence_method(node, group.definition) for node in group.definition.prefer}
+    if state.needs_off_proof(group) and not config.nodes_without_fencing and "timeout" not in methods:
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))

@@ -60,12 +60,11 @@ def find_proposal_refusal(state: EngineState, proposed: ClusterConfig, now_ns: i
         return refusal
     definitions = {group.name: group for group in proposed.groups}
     interrupted = moves.list_interrupted(state, proposed.groups)
-    reserving = state.config.list_reserving_nodes(proposed)
     for name, group in state.groups.items():
         owner = _find_current_owner(state, name, now_ns) if group.lifecycle.stopped else state.node_name
         if not group.exclusive or not owner:
             continue
-        if others := reserving - {owner}:
+        if others := state.config.list_reserving_nodes(proposed, group.definition) - {owner}:
             return admission.Refusal("fence-storage-in-use", {"group": name, "owner": owner, "node": min(others)})
         if name in interrupted or list_stops(group.definition, definitions.get(name)):
             return admission.Refusal("edits-stop-exclusive", {"group": name})

@@ -89,14 +89,6 @@ def find_peer(state: EngineState, group: Group) -> PeerView:
     return next(state.peers[node] for node in group.definition.prefer if node != state.node_name)
 
 
-def spend_device_proof(state: EngineState, peer: PeerView, now_ns: int) -> None:
-    """Keep a fence device's existing confirmation that the peer is off from counting for any replica."""
-    if _is_proved_by_device(state, peer):
-        for group, replica in iter_replicas(state):
-            if find_peer(state, group) is peer:
-                replica.spent_proof = off.find_power_loss(state, peer, now_ns)
-
-
 def _has_fresh_proof(state: EngineState, replica: Replica, peer: PeerView, now_ns: int) -> bool:
     """True if the peer was confirmed off after DRBD last connected to it. Each confirmation is used only once."""
     confirmation = off.find_confirmation(state, peer)

@@ -157,7 +157,8 @@ def _decide_as_owner(
     group.isolated_since_ns = 0
     if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
         group.ownership.set_contested(True)
-        group.log.add("both-hold", "error", "failure", peer=peer)
+        if not off.has_outlived_lockout(state, state.peer, group):
+            group.log.add("both-hold", "error", "failure", peer=peer)
     if state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
         return HandOver(peer, "isolated-handover")
     return Keep(verified=not _find_ownership_doubt(state, group, inputs, now_ns))
@@ -310,7 +311,7 @@ def _is_still_owner(state: EngineState, group: Group, inputs: DecisionInputs, no
     """
     if not group.has_kept_running or not group.ownership.assigned:
         return False
-    if state.peer.heard_ns or _find_startup_doubt(state, now_ns):
+    if state.peer.heard_ns or _find_startup_doubt(state, group, now_ns):
         return False
     return state.config.trusts_arp and inputs.vip is VipStatus.FREE
 
@@ -323,13 +324,13 @@ def _find_claim_obstacle(
         return _refine_row_obstacle(state, group, inputs, row, now_ns)
     if group.phase not in UNSTARTED_PHASES:
         return Obstacle.STOPPING
-    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, now_ns)
+    code = eligibility.find_local_blocker(state, group, now_ns) or _find_startup_doubt(state, group, now_ns)
     if code:
         return code
     if code := _find_stop_doubt(state, group, inputs, now_ns):
         return code
     # A fenced node probes the addresses when it boots, but cannot start such a group while this host is up.
-    has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer)
+    has_fenced = state.needs_off_proof(group) and off.is_fenced_by_device(state, state.peer, group)
     if now_ns < group.claim.backoff_until_ns and not has_fenced:
         return Obstacle.PEER_CLAIMS
     report = state.peer.group_report(group.wire_id)
@@ -368,13 +369,13 @@ def _refine_row_obstacle(
     return row.obstacle
 
 
-def _find_startup_doubt(state: EngineState, now_ns: int) -> str:
+def _find_startup_doubt(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the code of the reason why a node that has not met its peer must not act alone, or ""."""
     if state.has_started_alone and state.config_sync.node_list_mismatch_ns:  # that host may be its replacement
         return Obstacle.NODE_LIST_DIFFERS
     is_longer = any(own > known for own, known in zip(state.lease.takeover_timers, state.known_timers, strict=True))
     # The peer would not wait for the end of the longer leases (docs/decisions/0040).
-    if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns):
+    if is_longer and not off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns, group):
         return Obstacle.TIMING_UNCONFIRMED
     return ""
 
@@ -391,7 +392,7 @@ def _find_stop_doubt(state: EngineState, group: Group, inputs: DecisionInputs, n
         return ""  # if it has restarted unheard, it has started alone, and accepts no release (`has_last_release`)
     if group.ownership.assigned and group.lifecycle.fully_running:
         return ""  # it has kept running here through a restart of hbcored, so the claim starts nothing
-    is_timed = state.config.fence_method(state.peer.name, group.definition) == "timeout"
+    is_timed = state.get_fencing_config(group).fence_method(state.peer.name, group.definition) == "timeout"
     if inputs.peer is PeerState.ONE_WAY:
         # Its heartbeats may be of any age, so a report that the group has stopped proves nothing: it may have accepted
         # this node's release since. Its own release does, because it takes the group back only with another release,

@@ -17,7 +17,9 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
     """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
     peer_state = state.peer.state(now_ns)
     # A machine that a device has fenced may be answering again because it has rebooted.
-    host_alive = False if off.is_fenced_by_device(state, state.peer) else _is_peer_host_alive(state, group, now_ns)
+    host_alive = (
+        False if off.is_fenced_by_device(state, state.peer, group) else _is_peer_host_alive(state, group, now_ns)
+    )
     peer_report = state.peer.group_report(group.wire_id)
     if state.peer.is_departure_stale(now_ns) and not group.is_owner:
         # The peer may have restarted unheard, so it is treated as lost. Its host may reply if the addresses show
@@ -55,10 +57,11 @@ def decision_inputs(state: EngineState, group: Group, now_ns: int) -> DecisionIn
         neighbour_reachable=state.has_recent_neighbour_reply(group, now_ns),
         peer_loss_settled=group.settled,
         one_way_for_deadtime=state.peer.not_two_way_ns(now_ns) >= max(state.lease.deadtime_ns, state.peer.deadtime_ns),
-        fenced=off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns) and peer_state is PeerState.LOST,
+        fenced=off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns, group)
+        and peer_state is PeerState.LOST,
         needs_fencing=state.needs_off_proof(group)
         and state.peer.state(now_ns) is PeerState.LOST
-        and state.peer.name in state.config.fenceable_nodes,
+        and state.can_fence(state.peer.name, group),
         peer_mac_known=bool(state.peer_macs),
         in_hold_off=now_ns < group.ownership.hold_off_until_ns,
     )
@@ -87,7 +90,7 @@ def _is_peer_host_alive(state: EngineState, group: Group, now_ns: int) -> bool |
     """
     address_probe = group.address_probe
     if not state.peer_base_ips:
-        is_off = off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns)
+        is_off = off.permits(state, state.peer, Purpose.TAKE_OVER_IN_PAIR, now_ns, group)
         return not is_off or address_probe.address_status(now_ns) in (VipStatus.PEER, VipStatus.UNKNOWN)
     if not group.environment.device:
         return True

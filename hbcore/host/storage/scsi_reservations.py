@@ -1,6 +1,6 @@
 """Read the registered keys of a shared SCSI disk, which determine the nodes that may write to it.
 
-The only command sent is PERSISTENT RESERVE IN with READ KEYS (SPC-4, 6.15.2), through SG_IO (sg(4)).
+The only command sent is PERSISTENT RESERVE IN (SPC-4), through SG_IO (sg(4)). It changes nothing.
 """
 
 from __future__ import annotations
@@ -13,7 +13,10 @@ import struct
 from typing import NamedTuple
 
 SG_IO, FROM_DEVICE = 0x2285, -3
-READ_KEYS = struct.pack(">BBxxxxxHx", 0x5E, 0, 4096)
+PERSISTENT_RESERVE_IN = 0x5E
+READ_KEYS, REPORT_CAPABILITIES = 0, 2  # its service actions
+RESPONSE_BYTES = 4096
+PTPL_C = 0x01  # in byte 2 of the capabilities: "persist through power loss capable"
 HEADER_BYTES, KEY_BYTES = 8, 8  # sizes in the response
 TIMEOUT_MS = 5000
 MAX_ATTEMPTS = 3  # after a change, the disk rejects the next command with a unit attention
@@ -64,28 +67,42 @@ def read_keys(device: str) -> RegisteredKeys:
     Raises:
         OSError: The device cannot be queried, or does not support persistent reservations.
     """
+    response = _query(device, READ_KEYS)
+    if response is None:
+        raise OSError(errno.EIO, "cannot read the SCSI reservation keys", device)
+    generation, length = struct.unpack_from(">II", response)
+    count = min(length, len(response) - HEADER_BYTES) // KEY_BYTES
+    return RegisteredKeys(generation, frozenset(struct.unpack_from(f">{count}Q", response, HEADER_BYTES)))
+
+
+def can_persist(device: str) -> bool:
+    """True if the disk reports that it can keep its keys through a power failure. Blocks and raises as `read_keys`."""
+    response = _query(device, REPORT_CAPABILITIES)
+    return response is not None and bool(response[2] & PTPL_C)
+
+
+def _query(device: str, action: int) -> bytes | None:
+    """Return the response to a service action, which has at least HEADER_BYTES, or None if the disk rejects it."""
     fd = os.open(device, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         for _ in range(MAX_ATTEMPTS):
-            response = _send_read_keys(fd, device)
-            if response is not None:
-                generation, length = struct.unpack_from(">II", response)
-                count = min(length, len(response) - HEADER_BYTES) // KEY_BYTES
-                return RegisteredKeys(generation, frozenset(struct.unpack_from(f">{count}Q", response, HEADER_BYTES)))
+            response = _send_command(fd, device, action)
+            if response is not None and len(response) >= HEADER_BYTES:
+                return response
     finally:
         os.close(fd)
-    raise OSError(errno.EIO, "cannot read the SCSI reservation keys", device)
+    return None
 
 
-def _send_read_keys(fd: int, device: str) -> bytes | None:
-    """Send one READ KEYS command and return the response, or None if the disk rejected it."""
-    data = ctypes.create_string_buffer(4096)
-    command = ctypes.create_string_buffer(READ_KEYS, len(READ_KEYS))
+def _send_command(fd: int, device: str, action: int) -> bytes | None:
+    request = struct.pack(">BBxxxxxHx", PERSISTENT_RESERVE_IN, action, RESPONSE_BYTES)
+    data = ctypes.create_string_buffer(RESPONSE_BYTES)
+    command = ctypes.create_string_buffer(request, len(request))
     sense = ctypes.create_string_buffer(32)
     header = _SgIoHeader(
         interface=ord("S"),
         direction=FROM_DEVICE,
-        command_length=len(READ_KEYS),
+        command_length=len(request),
         sense_length=len(sense),
         length=len(data),
         data=ctypes.addressof(data),

@@ -290,6 +290,8 @@ TIMING = {
     "automatic failover, add a fence device or a watchdog",
     "power-loss-confirm-pair": "if {node} loses power, {group} stays down until {node} returns or you run `hbctl fence "
     "confirm {node}`; to make the failover automatic, add a fence device for each node with `hbctl fence add`",
+    "power-loss-confirm-storage": "if {node} loses power, {group} stays down until {node} returns or you run `hbctl "
+    "fence confirm {node}`, because storage fencing does not cover the group",
     "power-loss-drbd-unfenced": "if {node} loses power, {group} stays down until you run `hbctl fence confirm {node}`. "
     "Automatic failover needs a power fence device. With another proof or `unfenced_disk: accept`, `stale_data: allow` "
     "gives one too, but can lose writes",
@@ -507,6 +509,16 @@ YAML = {
     "file with mode 600, and list that file's path instead",
     "too-many-alert-recipients": "too many alert recipients (maximum: {max})",
     "too-many-fence-devices": "too many fence devices (maximum: {max})",
+    "fencing-disk-unlisted": "`devices` for {node} omits {disk}, to which {group} writes. Add the disk, or remove "
+    "`devices` to reserve the disks that the groups mount. Change the node that runs {group} first",
+    "fencing-disk-unusable": "{node} cannot use SCSI reservations on {disk} ({reason}), so it would start no exclusive "
+    "group. Attach a disk that supports them, or replace storage fencing with a power device",
+    "fencing-disk-mounted": "{disk} is mounted on {node}, whose writes would fail if {other} reserved it first. "
+    "Unmount it, or add storage fencing for {node} before the other nodes",
+    "fencing-no-proof": "{agent} cannot prove that {group} has stopped on {nodes}, because the group does not keep all "
+    "its data on the reserved disks. Add a power device with `hbctl fence add NODE AGENT ... --fallback`",
+    "fencing-needs-sg-persist": "sg_persist is not installed, so {node} cannot register its key for fence_scsi: "
+    "install it (<package:sg3-utils>)",
     "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: install the fence agents "
     "(<package:fence-agents>)",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "

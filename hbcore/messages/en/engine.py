@@ -444,6 +444,8 @@ MESSAGES: dict[str, str] = {
     "`hbctl cluster rotate-key`",
     "gap-unfenced": "no fence device covers {nodes}, so a failure there cannot be resolved by fencing: add one with "
     "`hbctl fence add`",
+    "gap-lockout": "the group does not keep all its data on the disks that storage fencing reserves, so a lockout is "
+    "no proof that it has stopped",
     "gap-no-status": "a script with `has_status: false` is never probed or monitored, so its status reveals neither a "
     "failure nor a copy that was started outside the cluster",
     "gap-no-process": "a unit that stays active without a process (`RemainAfterExit=yes`) has no health check, so a "
@@ -676,6 +678,8 @@ MESSAGES: dict[str, str] = {
     "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
+    "alarm-disk-unlisted": "{group} uses {disk}, which `devices` of {agent} for {node} omits, so storage fencing does "
+    "not fail it over",
     "alarm-disk-missing": "{device} is missing, unreachable or not unique on {node}, so {group} cannot start there",
     "alarm-disk-in-use": "{device} is in use on {node} while {group} runs on another node: {holder}",
     "alarm-disk-not-released": "{group} cannot stop on {node}, because {device} is still in use: {holder}",

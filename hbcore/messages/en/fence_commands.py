@@ -68,6 +68,38 @@ MESSAGES: dict[str, str] = {
     "fence-device-used-alone": "{node} already has this device, but uses it alone. Remove it with `hbctl fence remove` "
     "first, and then add it with --together.",
     "fence-agent-invalid": "That is not a fence agent. Use a name such as {example}.",
+    "fencing-offer-question": "Set up storage fencing for {group}?",
+    "fencing-offer-advice": "The disks support SCSI reservations, which let one node lock another out. Only the "
+    "cluster's nodes can then write to them, and a node that is locked out reboots.",
+    "fencing-offer-if-yes": "{group} fails over by itself if its node is lost",
+    "fencing-offer-if-no": "no node is locked out of {disks}, so a failover may need `hbctl fence confirm`",
+    "fencing-offer-prompt": "Set up storage fencing? [y/N]",
+    "fencing-offer-available": "storage fencing on {disks} would let {group} fail over by itself: add "
+    "`--storage-fencing yes`",
+    "fencing-offer-blocked": "storage fencing would let {group} fail over by itself, but {reason}",
+    "fencing-offer-refused": "Storage fencing cannot be set up: {reason}.",
+    "fencing-offer-added": "storage fencing reserves {disks}, and the disks of groups that are added later. A node "
+    "that is locked out reboots",
+    "fencing-offer-then": "then run `{command}`",
+    "fencing-offer-remains": "To complete storage fencing, run `{command}`.",
+    "fencing-offer-failed": "The group was added, but `{command}` failed: {reason}",
+    "fencing-offer-configured": "the cluster already has a fence device; see `hbctl fence list`",
+    "fencing-offer-not-covered": "{group} does not keep all its data in file systems on shared disks",
+    "fencing-offer-no-daemon": "the disks can be asked only from a server of the running cluster",
+    "fencing-offer-pacemaker": "with Pacemaker, add a resource `stonith:fence_scsi` instead",
+    "fencing-offer-silent": "{nodes} could not be asked about the disks",
+    "fencing-offer-differs": "{disk} is not the same disk on all servers",
+    "fencing-offer-disk": "{disk} on {node} {reason}",
+    "fencing-offer-missing": "is not a block device",
+    "fencing-offer-stacked": "is a multipath device or another volume, which needs `hbctl fence add`",
+    "fencing-offer-reserved": "has reservation keys already; see `sg_persist --read-keys`",
+    "fencing-offer-rejected": "does not answer a query for SCSI reservations ({error})",
+    "fencing-offer-no-agent": "fence_scsi is missing on {nodes}: install the fence agents (<package:fence-agents>)",
+    "fencing-offer-no-sg-persist": "sg_persist is missing on {nodes}: install it (<package:sg3-utils>)",
+    "fencing-offer-in-use": "shared disks are in use on {nodes}: move the groups with disks to one node first",
+    "help-group-storage-fencing": "yes also sets up storage fencing, if the cluster has no fencing and the disks "
+    "support SCSI reservations. Default: ask on a terminal, otherwise no",
+    "tui-fencing-offer-title": "Storage fencing?",
     "fence-storage-in-use": "{owner} runs {group}, and would lose write access to the disks once {node} reserves them. "
     "Stop the group or move it to {node}, or add the device for {owner} first.",
     "fence-storage-no-key": "no storage fence device for {nodes}. A node without one registers no key, and cannot "

@@ -94,6 +94,8 @@ MESSAGES: dict[str, str] = {
     # Groups
     "remedy-alarm-disk-in-use": "Run `hbctl group stop {group}`, release the disk on {node}, and check the file "
     "system before you start the group",
+    "remedy-alarm-disk-unlisted": "Run `hbctl config edit` and remove `devices`, first for the node that runs {group} "
+    "and then for the others. A disk of a volume group must be added to the list instead",
     "remedy-alarm-disk-not-released": "Release the disk, or the node may be fenced",
     "remedy-group-blocked": "Stop the resource by hand on {node}, then run `hbctl group cleanup {group}`",
     "remedy-vip-conflict": "If MAC {mac} is a cluster node, check what runs there. Otherwise change its address or, "

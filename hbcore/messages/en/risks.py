@@ -15,6 +15,7 @@ MESSAGES: dict[str, str] = {
     "risk-title-weak-key": "weak key",
     "risk-title-stale-data": "DRBD may serve stale data",
     "risk-title-unfenced-node": "node without a fence device",
+    "risk-title-uncovered-storage": "group that storage fencing does not cover",
     "risk-title-no-status": "script or unit without a status",
     "risk-title-no-watchdog": "a hung owner needs an operator",
     "risk-title-unanswered-probes": "unanswered address probes",
@@ -38,6 +39,8 @@ MESSAGES: dict[str, str] = {
     "risk-fix-stale-data": "run `hbctl config check` on both nodes and add the lines that it prints to DRBD's "
     "configuration. Remove any `stale_data: allow` from hbcore.yaml",
     "risk-fix-unfenced-node": "add a fence device with `hbctl fence add`",
+    "risk-fix-uncovered-storage": "add a power device with `hbctl fence add NODE AGENT ... --fallback`, or keep all "
+    "the group's data on reserved disks",
     "risk-fix-no-status": "give a unit a health check with `hbctl resource check RESOURCE --run COMMAND`. Give a "
     "script a status action, then run `hbctl resource edit RESOURCE --has-status true`",
     "risk-fix-no-watchdog": "run `hbctl config set pair_watchdog /dev/watchdog`, unless the nodes are containers, or "

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-import shutil
 import subprocess
-import tempfile
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -16,6 +14,7 @@ import pytest
 
 from tests.support.cluster import uml_agent
 from tests.support.cluster.guest_pair import MOUNT_SCRIPT, NODES, START_HBCORED, VIP, GuestPair
+from tests.support.cluster.guest_postgresql import POSTGRESQL_SCRIPT, create_database
 from tests.support.cluster.queries import until
 from tests.support.cluster.sql_writer import SqlWriter
 from tests.support.cluster.stock.sessions import PostgresSession
@@ -32,20 +31,6 @@ pytestmark = [
 POWER_LOSSES = 2  # one of each node, after a read-only and a writable mount
 TIMEOUT_S = 300
 DISK = "/dev/ubda"
-DATA_DIR = "/srv/data/main"
-BIN_DIR = max(Path("/usr/lib/postgresql").glob("*/bin"), default=Path())
-SETTINGS = (
-    "listen_addresses = '*'\nunix_socket_directories = ''\nshared_buffers = 8MB\nrecovery_init_sync_method = syncfs\n"
-)
-POSTGRESQL_SCRIPT = f"""#!/bin/sh
-control() {{ setpriv --reuid postgres --regid postgres --clear-groups {BIN_DIR}/pg_ctl -D {DATA_DIR} -t 200 "$@"; }}
-alive() {{ pgrep -x postgres >/dev/null; }}
-case $1 in
-start) alive || {{ rm -f {DATA_DIR}/postmaster.pid; control start; }} ;;
-stop) ! alive || control stop ;;
-status) if alive; then echo running; else echo stopped; fi ;;
-esac
-"""
 HBCORE_YAML = f"""schema: 1
 profile: vm
 groups:
@@ -93,18 +78,6 @@ class SharedDiskPair(GuestPair):
 
     def wait_for_claim(self, node: str) -> None:
         until(lambda: DISK in self.run(node, "readlink /proc/$(pgrep -x cat)/fd/3"), TIMEOUT_S, 2)
-
-
-def create_database(image: str) -> None:
-    with tempfile.TemporaryDirectory() as content:
-        shutil.chown(content, "postgres")
-        data_dir = Path(content, "main")
-        run = partial(subprocess.run, user="postgres", cwd=content, check=True, text=True)
-        run([BIN_DIR / "initdb", "--no-sync", "--no-locale", "--data-checksums", "--wal-segsize=1", data_dir])
-        run([BIN_DIR / "postgres", "--single", "-D", data_dir], input="CREATE TABLE posts (number int PRIMARY KEY)\n")
-        (data_dir / "postgresql.auto.conf").write_text(SETTINGS)
-        (data_dir / "pg_hba.conf").write_text("host all all all trust\n")
-        subprocess.run(["mkfs.ext4", "-q", "-b", "4096", "-d", content, image], check=True)
 
 
 def test_no_row_is_lost_in_power_losses_after_attempted_mounts_on_the_standby(tmp_path: Path) -> None:

@@ -14,6 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.change import changeset
+from hbcore.admin.check.outcomes import list_outcomes
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.admin.dispatch import AdminContext, run_query
 from hbcore.admin.handlers.fence import plan_remove
 from hbcore.api.errors import ControlError
@@ -120,3 +122,29 @@ def test_process_that_imitates_sbd_is_ignored(install: Callable[[str, Path], obj
         ) as fake:
             assert fake.stdout is not None and fake.stdout.readline()
             assert not is_main_process(fake.pid)
+
+
+@pytest.mark.parametrize(("listed", "severities"), [("/dev/sdx", []), ("/dev/sdy", ["error", "warning"])])
+def test_omitted_disk_is_an_error_except_at_boot(tmp_path: Path, listed: str, severities: list[str]) -> None:
+    files = {
+        **FILES,
+        "haresources": "node1 192.168.100.100 Filesystem::/dev/sdx1::/srv::ext4\n",
+        "hbcore.yaml": f"schema: 1\nfencing: {{node1: {{agent: fence_scsi, devices: {listed}}}}}\n",
+    }
+    directory = write_config(tmp_path, files)
+    results = (run_preflight(directory, check_host=False, joining=joining) for joining in (False, True))
+    found = [item.severity for result in results for item in result.problems if item.code == "fencing-disk-unlisted"]
+    assert found == severities
+
+
+def test_check_says_that_a_group_with_a_share_waits_for_a_confirmation(tmp_path: Path) -> None:
+    files = {
+        **FILES,
+        "haresources": "node1 192.168.100.100 Filesystem::files:/export::/srv::nfs mysqld\n",
+        "hbcore.yaml": "schema: 1\nfencing: {node1: {agent: fence_scsi}, node2: {agent: fence_scsi}}\n",
+    }
+    result = run_preflight(write_config(tmp_path, files), check_host=False)
+    assert result.config is not None and "fencing-no-proof" in {problem.code for problem in result.problems}
+    assert [outcome.code for outcome in list_outcomes(result.config, check_host=False)] == [
+        "power-loss-confirm-storage"
+    ]

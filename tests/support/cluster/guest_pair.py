@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import threading
+from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -65,8 +66,9 @@ class GuestPair(UmlCluster):
 
     memory = "384M"
 
-    def __init__(self, directory: Path) -> None:
-        super().__init__(NODES, directory, VIP)
+    def __init__(self, directory: Path, others: Sequence[str] = ()) -> None:
+        """`others` are further guests that are not nodes, such as a storage server."""
+        super().__init__((*NODES, *others), directory, VIP)
         self.fenced: list[str] = []  # the nodes that were running when the fence device switched them off
         self._disks: dict[str, dict[str, str]] = {}
         self._power_lock = threading.RLock()
@@ -110,7 +112,7 @@ class GuestPair(UmlCluster):
         cores = sorted(os.sched_getaffinity(0))
         # With "c", a guest does not lock the image, so both can use it.
         disks = [f"ubd{number}c={path}" for number, path in enumerate(self._disks[name].values())]
-        core = cores[(os.getpid() + NODES.index(name)) % len(cores)]
+        core = cores[(os.getpid() + self._names.index(name)) % len(cores)]
         return ["taskset", "-c", str(core), *super()._kernel_command(name), *disks]
 
     # -- Faults --------------------------------------------------------------------------------------------------------
@@ -149,7 +151,7 @@ class GuestPair(UmlCluster):
     def _connect_agent(self, node: str, service: bytes) -> socket.socket:
         if not self.is_on(node):
             raise ConnectionError(f"{node} is off")
-        connection = self.uplink.connect(f"{NET}.{NODES.index(node) + 1}", uml_agent.PORT, READ_TIMEOUT_S)
+        connection = self.uplink.connect(f"{NET}.{self._names.index(node) + 1}", uml_agent.PORT, READ_TIMEOUT_S)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection.sendall(service)
         return connection

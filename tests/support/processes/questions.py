@@ -25,10 +25,12 @@ class Dialog(NamedTuple):
     screen: str
 
 
-def answer_questions(argv: Sequence[str], answers: Sequence[str], env: Mapping[str, str] | None = None) -> Dialog:
+def answer_questions(
+    argv: Sequence[str], answers: Sequence[str], env: Mapping[str, str] | None = None, timeout_s: float = TIMEOUT_S
+) -> Dialog:
     """Type each answer after the next prompt. Raises AssertionError unless there are as many prompts as answers."""
     remaining = iter(answers)
-    dialog = _run_dialog(argv, remaining, env)
+    dialog = _run_dialog(argv, remaining, env, timeout_s)
     assert not list(remaining), f"missing question: {dialog.screen}"
     return dialog
 
@@ -38,12 +40,14 @@ def confirm_questions(argv: Sequence[str]) -> Dialog:
     return _run_dialog(argv, itertools.repeat("y"), None)
 
 
-def _run_dialog(argv: Sequence[str], answers: Iterator[str], env: Mapping[str, str] | None) -> Dialog:
+def _run_dialog(
+    argv: Sequence[str], answers: Iterator[str], env: Mapping[str, str] | None, timeout_s: float = TIMEOUT_S
+) -> Dialog:
     leader, follower = pty.openpty()
     environment = {**os.environ, **(env or {})}
     output = b""
     answered = 0
-    deadline = time.monotonic() + TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     with subprocess.Popen(argv, env=environment, stdin=follower, stdout=follower, stderr=follower) as process:
         os.close(follower)
         try:

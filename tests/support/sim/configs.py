@@ -83,6 +83,15 @@ def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
+def with_storage_fencing(config: ClusterConfig, *covered: str) -> ClusterConfig:
+    """Return the configuration with fence_scsi before each node's other devices. It covers the named groups."""
+    devices = (
+        FenceDevice(node, "fence_scsi", (("devices", "/dev/sda"), ("key", str(number))), covered_groups=covered)
+        for number, node in enumerate(config.nodes, 1)
+    )
+    return replace(config, fencing=(*devices, *config.fencing))
+
+
 def longest_fence_attempt_ns(config: ClusterConfig) -> int:
     """Return how long a node may have to wait for the result of a fence whose fencer is lost (safety.md 12, rule 6)."""
     return max(compute_attempt_limit_ns(config, node, config.timing.fence_delay_ns) for node in config.nodes)

@@ -70,7 +70,7 @@ def test_new_power_device_does_not_turn_a_storage_fence_into_proof_of_power_loss
     sim.lose(1)
     sim.run(5)
     state = sim.state(2)
-    state.peer.confirm_off(sim.node(2).now, by_device=True)
+    state.peer.confirm_off(sim.node(2).now, by_device=True, is_lockout=True)
     sim.node(2).load_config(config)
     assert replication.awaits_off_proof(state, "node1", sim.node(2).now)
 

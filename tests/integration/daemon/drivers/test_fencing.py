@@ -340,3 +340,17 @@ async def test_node_need_not_reach_its_own_device(bin: Path, monkeypatch: pytest
         watcher.cancel()
     assert fencer.results[own] == fencing.FenceResult()
     assert fencer.results[other].error
+
+
+@pytest.mark.parametrize("needs_power", [False, True])
+async def test_storage_fencing_reports_a_lockout_and_is_skipped_if_that_would_not_help(
+    bin: Path, monkeypatch: pytest.MonkeyPatch, needs_power: bool
+) -> None:
+    monkeypatch.setattr(fencing, "SELF_FENCE_WAIT_S", 0)
+    agents = ("fence_scsi", "fence_a")
+    for agent in agents:
+        write_agent(bin, agent)
+    devices = [FenceDevice("node1", agent) for agent in agents]
+    result = await Attempt(*devices, request=replace(REQUEST, needs_power=needs_power)).finish()
+    assert result == FenceFinished("node1", 7, is_lockout=not needs_power)
+    assert [(bin / f"{agent}.log").exists() for agent in agents] == [not needs_power, needs_power]

@@ -17,6 +17,11 @@ NO_KEYS = RegisteredKeys(generation=0, keys=frozenset())
 CLEARED = RegisteredKeys(generation=2, keys=frozenset())
 
 
+@pytest.fixture(autouse=True)
+def persistent_disks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scsi_reservations, "can_persist", lambda disk: disk == "/dev/sdb")
+
+
 class RebootError(Exception):
     pass
 
@@ -88,3 +93,34 @@ async def test_node_is_unfenced_once_per_boot_although_its_key_is_registered(
         await monitor.start()
         await async_until(lambda: not monitor.error)  # noqa: B023
         assert actions == ["on"]
+
+
+async def test_new_disk_of_a_group_waits_for_all_keys_and_gets_aptpl_if_it_can(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disks = {"/dev/sda": RegisteredKeys(1, frozenset([2])), "/dev/sdb": NO_KEYS}
+    aptpl = {}
+
+    async def register(device: FenceDevice, action: str) -> tuple[int, str]:
+        for disk in device.reserved_disks:
+            disks[disk] = RegisteredKeys(2, disks[disk].keys | {1})
+            aptpl[disk] = "aptpl" in dict(device.options)
+        return 0, ""
+
+    def build_devices(names: str) -> list[FenceDevice]:
+        options = {node: (("devices", names), ("key", node[-1])) for node in ("node1", "node2", "node3")}
+        return [FenceDevice(node, "fence_scsi", options[node], follows_groups=True) for node in options]
+
+    monkeypatch.setattr(scsi_reservations, "read_keys", disks.get)
+    monkeypatch.setattr(scsi_fencing, "run_fence_agent", register)
+    monkeypatch.setattr(scsi_fencing, "KEY_POLL_INTERVAL_S", 0.01)
+    monitor = scsi_fencing.ScsiKeyMonitor(
+        build_devices("/dev/sda"), "node1", tmp_path / "keys", lambda: None, print, lambda: False, lambda: ["node2"]
+    )
+    watch = asyncio.create_task(monitor.watch())
+    monitor.set_devices(build_devices("/dev/sda,/dev/sdb"))
+    await async_until(lambda: not monitor.error)
+    assert (aptpl, set(monitor.awaited_disks)) == ({"/dev/sda": False, "/dev/sdb": True}, {"/dev/sdb"})
+    disks["/dev/sdb"] = RegisteredKeys(3, frozenset([1, 2]))  # node3 is down
+    await async_until(lambda: not monitor.awaited_disks)
+    watch.cancel()

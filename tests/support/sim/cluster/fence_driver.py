@@ -1,7 +1,8 @@
 """Simulate the fence devices, and one daemon's use of them (see `hbcore.daemon.drivers.fencing`).
 
-A node has one device. An attempt waits out its `delay`, asks for the status, waits for the engine's permission, and
-sends `off`. A command that fails is tried once more, through the same steps.
+An attempt uses one device. It waits out its `delay`, asks for the status, waits for the engine's permission, and
+sends `off`. A command that fails is tried once more, through the same steps. A node that is locked out of
+its disks reboots, so storage fencing differs only in what it reports.
 """
 
 from __future__ import annotations
@@ -56,6 +57,7 @@ class _Attempt:
     request: FenceNode
     target: SimMachine
     timeout_ns: int
+    is_lockout: bool
     tries: int = 0
     is_sent: bool = False  # a command is in flight, so it is too late to cancel
     is_over: bool = False
@@ -73,8 +75,9 @@ class SimFenceDriver:
     def fence(self, request: FenceNode) -> None:
         """Begin an attempt. With `status_only`, only report whether the target is off."""
         (target,) = [peer for peer in self._machine.peers if peer.name == request.node]
-        device = next(device for device in self._machine.config.fencing if device.node == request.node)
-        attempt = self._attempts[request.node] = _Attempt(request, target, device.timeout_ns)
+        devices = [device for device in self._machine.config.fencing if device.node == request.node]
+        device = next(device for device in devices if not (request.needs_power and device.is_storage_fence))
+        attempt = self._attempts[request.node] = _Attempt(request, target, device.timeout_ns, device.is_storage_fence)
         if request.status_only:
             self._finish_soon(attempt, "still powered on" if target.powered else "")
         elif request.lacks_sbd:
@@ -138,7 +141,7 @@ class SimFenceDriver:
     def _finish_soon(self, attempt: _Attempt, error: str) -> None:
         if not attempt.is_over:
             attempt.is_over = True
-            result = FenceFinished(attempt.request.node, attempt.request.incarnation, error)
+            result = FenceFinished(attempt.request.node, attempt.request.incarnation, error, attempt.is_lockout)
             self._schedule(VERIFICATION_NS, partial(self._daemon.send_events, result))
 
 

@@ -81,7 +81,7 @@ def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
         ("node1: {agent: fence_site, cuts_power: false}", "fencing-undeclared"),
         ("node1: {agent: fence_apc, cuts_power: false}", "fencing-effect-known"),
         ("node1: {agent: fence_scsi, devices: /dev/sdb, cuts_power: true}", "fencing-effect-known"),
-        ("node1: {agent: fence_scsi}", "fencing-disks"),
+        ("node1: {agent: fence_sbd}", "fencing-disks"),
         ("node1: {agent: fence_sbd, port: node1}", "fencing-disks"),
         ("node1: {agent: fence_mpath, devices: /dev/dm-1}", "fencing-key"),
         ("node1: {agent: fence_mpath, devices: /dev/dm-1, key: 0x1A}", "fencing-key"),

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
+import pytest
+
 from hbcore.api.schema.events import ClusterEvent
+from hbcore.daemon.monitors import split_brain
 from hbcore.daemon.monitors.split_brain import SPLIT_BRAIN_CODE, SplitBrainMonitor
 from hbcore.history.event_log import ALARM_ACK_CODE
 from hbcore.host.process.async_writer import flush_all
+from hbcore.host.storage import scsi_reservations
+from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.effects import LogEvent
 from tests.support.sim.cluster.world import SimWorld
-from tests.support.sim.configs import build_cluster
+from tests.support.sim.configs import build_cluster, with_storage_fencing
 from tests.support.sim.invariants.majority import MajorityChecker
 
 GROUP = "mysqld0"
@@ -31,9 +37,9 @@ def test_split_brain_survives_restarts_and_repeated_events_until_it_is_acknowled
     logged: list[LogEvent] = []
 
     def is_raised_after(item: ClusterEvent) -> bool:
-        SplitBrainMonitor(tmp_path, logged.append).observe(item, engine.state)
+        SplitBrainMonitor(tmp_path, logged.append, asyncio.run).observe(item, engine.state)
         assert flush_all(30)
-        return bool(SplitBrainMonitor(tmp_path, logged.append).unacknowledged)
+        return bool(SplitBrainMonitor(tmp_path, logged.append, asyncio.run).unacknowledged)
 
     is_raised_after(event(90, "node1", "both-hold"))
     assert not logged, "the peer runs nothing"
@@ -49,3 +55,30 @@ def test_split_brain_survives_restarts_and_repeated_events_until_it_is_acknowled
     assert not is_raised_after(first)
     assert is_raised_after(event(200, "node2", SPLIT_BRAIN_CODE))
     assert is_raised_after(first) and is_raised_after(ack)
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_covered", "is_raised"),
+    [({2}, True, False), ({1, 2}, True, True), (set(), True, True), (None, True, True), ({2}, False, True)],
+    ids=["locked-out", "both-can-write", "disk-lost-its-keys", "disk-unreadable", "other-storage"],
+)
+def test_node_that_yields_raises_the_alarm_unless_the_disk_shows_its_lockout(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, keys: set[int] | None, is_covered: bool, is_raised: bool
+) -> None:
+    def read_keys(disk: str) -> RegisteredKeys:
+        if keys is None:
+            raise OSError(disk)
+        return RegisteredKeys(3, frozenset(keys))
+
+    monkeypatch.setattr(scsi_reservations, "read_keys", read_keys)
+    monkeypatch.setattr(split_brain, "DISK_RETRY_S", 0)
+    config = with_storage_fencing(build_cluster(3, exclusive_groups=1), *[GROUP] * is_covered)
+    world = SimWorld(config, MajorityChecker(), seed=1)
+    for machine in world.machines:
+        machine.boot()
+    world.run(2)
+    engine = world.machines[0].engine
+    assert engine is not None
+    logged: list[LogEvent] = []
+    SplitBrainMonitor(tmp_path, logged.append, asyncio.run).observe(event(90, "node1", "yielded"), engine.state)
+    assert [entry.code for entry in logged] == [SPLIT_BRAIN_CODE] * is_raised

@@ -46,7 +46,7 @@ def test_confirmation_by_an_operator_is_neither_a_fence_nor_a_departure() -> Non
     cluster = confirm_owner_off()
     assert permits_takeover(cluster)
     state = cluster.engine.state
-    assert not off.is_fenced_by_device(state, state.peers["node1"])
+    assert not any(off.is_fenced_by_device(state, state.peers["node1"], group) for group in state.groups.values())
     assert not off.is_departure_relayed(state, state.peers["node1"])
 
 
