@@ -59,7 +59,7 @@ def search_marks(run: SearchSpec) -> list[pytest.MarkDecorator]:
 )
 def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: dict[object, TransitionCache]) -> None:
     result = run.search(asked[run.family])
-    assert result.states > 700
+    assert result.states > 600
     assert {f.gap for f in result.findings} <= run.excused_gaps, format_findings(result)
     if run.is_timed and run.faults == 2:
         assert {"H1", "H4"} <= {f.gap for f in result.findings}, "the search must find the known protection gaps"

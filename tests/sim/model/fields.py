@@ -95,7 +95,13 @@ FIELDS: dict[type, FieldSpec] = {
         constant="ping_targets",
         verbatim="was_alive",
         custom="report last_alive_ns",
-        reset={"final_heartbeats_left": int, "at_risk": lambda: None, "disarm_watchdog": bool, "reported_ns": int},
+        reset={
+            "final_heartbeats_left": int,
+            "at_risk": lambda: None,
+            "unprobed_at_risk": tuple,
+            "disarm_watchdog": bool,
+            "reported_ns": int,
+        },
     ),
     StallDetector: _field_spec(custom="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
     DuplicateNameDetector: _field_spec(
@@ -335,6 +341,7 @@ FIELDS: dict[type, FieldSpec] = {
             "foreign_rounds": int,
             "foreign_macs": tuple,
             "peer_macs": tuple,
+            "peer_confirmed_ns": int,  # only fencing reads it
             "peer_silent_since_ns": int,
             "ping_target_seen_ns": int,
             "peer_probing_since_ns": int,
